@@ -78,6 +78,9 @@ pub struct DryRunReport {
     /// Effects of the accepted writes that the caller may not intend, such as a load balancer's port that stops serving.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub warnings: Vec<String>,
+    /// The ids of the `warnings`, by position.
+    #[serde(rename = "warningIds", skip_serializing_if = "Vec::is_empty", default)]
+    pub warning_ids: Vec<Option<crate::message::MessageId>>,
 }
 
 /// The predicted outcome of one request.

@@ -9,6 +9,7 @@ use crate::Timestamp;
 use crate::cluster::Replica;
 use crate::failover::FailoverCapacity;
 use crate::fleet::{HostResources, PoolStatus};
+use crate::message::MessageId;
 
 /// A health summary of the installation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -64,8 +65,14 @@ pub struct Finding {
     pub symptom: String,
     /// The problem and its impact.
     pub message: String,
+    /// The id of `message`, for its translation.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub message_id: Option<MessageId>,
     /// The next step.
     pub next: String,
+    /// The id of `next`, for its translation.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub next_id: Option<MessageId>,
 }
 
 impl Finding {

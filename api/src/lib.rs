@@ -37,6 +37,7 @@ mod kind;
 pub mod load_balancer;
 pub mod login;
 pub mod member;
+pub mod message;
 mod metadata;
 pub mod metrics;
 pub mod migration;

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Urn;
+use crate::message::MessageId;
 
 mod code;
 mod released;
@@ -78,6 +79,11 @@ impl Problem {
         Problem { instance, ..self }
     }
 
+    /// Returns the body of a response that also has the id of the detail.
+    pub fn with_detail_id(self, detail_id: Option<MessageId>) -> impl Serialize {
+        WireProblem { detail_id, ..self.into() }
+    }
+
     /// Adds the code and resources of `sent`, the JSON that this problem was read from.
     #[must_use]
     pub fn with_code_of(self, sent: &serde_json::Value) -> Problem {
@@ -125,6 +131,9 @@ struct WireProblem {
     status: u16,
     /// Human-readable description: the object, the cause and the next step. Its wording may change; test `code` instead.
     detail: String,
+    /// The id of `detail`, for its translation.
+    #[serde(rename = "detailId", skip_serializing_if = "Option::is_none", default)]
+    detail_id: Option<MessageId>,
     /// Path of the request.
     instance: String,
     /// The invalid fields; may be empty.
@@ -144,7 +153,7 @@ impl From<Problem> for WireProblem {
         let Problem { class, title, status, detail, sources, .. } = problem;
         let code = code.map(|code| code.name().to_owned());
         let resources = resources.iter().flatten().map(Urn::to_string).collect();
-        WireProblem { class, title, status, detail, instance, sources, code, resources }
+        WireProblem { class, title, status, detail, detail_id: None, instance, sources, code, resources }
     }
 }
 

@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::compute::PowerState;
+use crate::message::MessageId;
 use crate::{Condition, Phase, Timestamp};
 
 /// Name of the provider.
@@ -32,6 +33,9 @@ pub struct Standing {
     /// Human-readable form of the reason.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub message: Option<String>,
+    /// The id of `message`, for its translation.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub message_id: Option<MessageId>,
     /// The step in progress; absent if nothing is pending.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub step: Option<StandingStep>,
@@ -71,8 +75,14 @@ pub struct StandingStep {
     pub overdue_since: Option<Timestamp>,
     /// Description of what the step is waiting for.
     pub waits_for: String,
+    /// The id of `waitsFor`, for its translation.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub waits_for_id: Option<MessageId>,
     /// Description of what happens next.
     pub next: String,
+    /// The id of `next`, for its translation.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub next_id: Option<MessageId>,
 }
 
 /// Preferred name of [`StandingStep`].

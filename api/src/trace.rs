@@ -9,6 +9,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::message::MessageId;
 use crate::network::Protocol;
 
 /// A connection to trace.
@@ -76,6 +77,9 @@ pub struct TraceStep {
     pub reference: Option<String>,
     /// Description. It starts with `unknown: ` if the control plane cannot determine the outcome of this step.
     pub message: String,
+    /// The id of `message`, for its translation.
+    #[serde(rename = "messageId", skip_serializing_if = "Option::is_none", default)]
+    pub message_id: Option<MessageId>,
 }
 
 impl Trace {

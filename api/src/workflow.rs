@@ -13,7 +13,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::inference::ApiKey;
+use crate::message::MessageId;
 use crate::{Kind, StringMap, Urn};
+use declare::workflows;
 
 pub(crate) mod declare;
 mod endpoint;
@@ -22,7 +24,6 @@ mod load_balancer;
 mod routes;
 
 pub use declare::WorkflowInfo;
-use declare::workflows;
 pub use endpoint::{RevokeKey, Serve};
 pub use instance::{
     DataVolume, DataVolumes, Delete, Launch, NetworkOptions, Rebuild, Resize, Restore, UserData,
@@ -262,6 +263,9 @@ pub struct Plan {
     /// Deviations from the request that the user should know of.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub warnings: Vec<String>,
+    /// The ids of the `warnings`, by position.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub warning_ids: Vec<Option<MessageId>>,
 }
 
 impl Plan {

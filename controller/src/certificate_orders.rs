@@ -91,7 +91,7 @@ impl CertificateOrders {
         let (urn, uid) = (&certificate.urn, certificate.uid);
         let Some(account) = self.replica.state().acme_account_of(certificate) else { return };
         let Some(session) = self.client.as_ref().map(AcmeClient::session) else {
-            return self.record(NetworkCommand::OrderFailed(uid, NO_AUTHORITY.to_owned())).await;
+            return self.record(NetworkCommand::OrderFailed(uid, NO_AUTHORITY.into())).await;
         };
         let result =
             tokio::time::timeout(ORDER_TIMEOUT, Box::pin(self.order(&session, certificate, account, limits)))

@@ -191,7 +191,7 @@ impl Census {
             "rempart_failover_uncovered_hosts",
             self.failover.uncovered_hosts.len() + self.failover.unfenceable_hosts.len(),
         );
-        for info in &STEPS {
+        for info in &*STEPS {
             for kind in Kind::table() {
                 if info.kinds.is_empty() || info.kinds.contains(&kind.kind) {
                     let count = self.overdue.get(&(kind.name, info.name)).copied().unwrap_or(0);

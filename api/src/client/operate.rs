@@ -118,7 +118,8 @@ impl Client {
         &self,
         writes: &[(Urn, Value)],
     ) -> Result<(Vec<Option<Problem>>, Vec<String>), ClientError> {
-        let (DryRunReport { answers, warnings }, mut problems) = (self.verdicts(writes).await?, Vec::new());
+        let (DryRunReport { answers, warnings, .. }, mut problems) =
+            (self.verdicts(writes).await?, Vec::new());
         for ((urn, body), verdict) in writes.iter().zip(answers) {
             problems.push(match self.check_fields(urn, body).await {
                 Err(ClientError::Problem(problem)) => Some(*problem),
@@ -169,13 +170,17 @@ impl Client {
         url: &str,
         body: Option<Value>,
     ) -> Result<DryRunReport, ClientError> {
-        let DryRunReport { answers, warnings } = decode(status, url, body.clone())?;
+        let DryRunReport { answers, warnings, warning_ids } = decode(status, url, body.clone())?;
         let sent = body.unwrap_or_default();
         let coded = |(at, verdict): (usize, Verdict)| Verdict {
             problem: verdict.problem.map(|problem| self.coded(problem, &sent["answers"][at]["problem"])),
             ..verdict
         };
-        Ok(DryRunReport { answers: answers.into_iter().enumerate().map(coded).collect(), warnings })
+        Ok(DryRunReport {
+            answers: answers.into_iter().enumerate().map(coded).collect(),
+            warnings,
+            warning_ids,
+        })
     }
 
     /// Creates a single-use link that signs this client's subject in to the web console.

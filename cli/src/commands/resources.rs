@@ -342,8 +342,11 @@ mod tests {
             deleted_at: None,
             reason: Some("Preparing".into()),
             message: Some("Its volumes are being prepared.".into()),
+            message_id: None,
             step: Some(StandingStep {
                 name: "preparing-volumes".into(),
+                waits_for_id: None,
+                next_id: None,
                 owner: "agent".into(),
                 since: at(0),
                 deadline_seconds: 900,

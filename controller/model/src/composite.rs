@@ -77,7 +77,7 @@ fn due_rollback(state: &State, owner: &Object) -> Option<BatchStep> {
     let reason = match rehearse(state, owner) {
         Ok(Some(_)) => return None,
         Ok(None) => progress::failure_of_parts(state, owner)?,
-        Err(refusal) => refusal.detail,
+        Err(refusal) => refusal.detail.to_string(),
     };
     let step = BatchStep::RevertEndpoint { urn: owner.urn.clone(), reason };
     let origin = BatchOrigin::Composite(owner.urn.clone());
@@ -179,9 +179,10 @@ pub(crate) fn check_feasible(state: &State, owner: &Object) -> Result<(), Refusa
     if rehearse(&after, owner)?.is_some_and(|batch| batch.steps.iter().any(is_unplaced))
         && owner.has_pending_rollout()
     {
-        return Err(Refusal::conflict(
-            "no host has capacity for the new instance; choose a smaller SKU, or try again later",
-        ));
+        return Err(Refusal::conflict(message!(
+            "composite.no-capacity",
+            "no host has capacity for the new instance; choose a smaller SKU, or try again later"
+        )));
     }
     Ok(())
 }

@@ -3,6 +3,9 @@
 //! The types of all features are defined here, because `Command` and `Object` are closed enumerations with frozen formats. Where the
 //! core needs a feature's behaviour, it declares a trait, such as `spec::SpecRules`.
 
+#[macro_use]
+pub mod message;
+
 pub(crate) mod agents;
 pub(crate) mod answer;
 pub(crate) mod capacity;

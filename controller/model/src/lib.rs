@@ -10,12 +10,14 @@
 //! Deliberately absent: clocks, randomness, I/O, async, floats, hash maps (their order differs between replicas). Time, identifiers
 //! and proposed placements come in with the entry. A panic here means a broken invariant and stops the replica.
 
+#[macro_use]
+mod core;
+
 mod apply;
 mod audit;
 mod cluster;
 mod composite;
 mod compute;
-mod core;
 mod desired;
 mod explain;
 #[cfg(test)]
@@ -59,6 +61,7 @@ pub use self::core::command::{
 pub use self::core::conflicts;
 pub use self::core::envelope::{DecodeError, ENVELOPE_FORMAT, Envelope};
 pub use self::core::explanation::Explanation;
+pub use self::core::message::{self as messages, Message};
 pub use self::core::object::{
     AbortRequest, AwaitedChanges, BackupDetail, BackupDisk, BackupGeneration, BalancerDetail, BlocklistEntry,
     BlocksDetail, CertificateDetail, CopiedFrom, CpuFeatures, CpuModel, CustomerKey, DesiredPower,

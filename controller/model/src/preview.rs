@@ -54,7 +54,7 @@ pub fn preview_drain(state: &State, host: &str) -> Option<MovePreview> {
                         let planned = planned_move(&future, future.by_uid(uid)?)?;
                         PlannedMove { reason: fallback_reason.or(planned.reason), ..planned }
                     }
-                    Err(refusal) => stays(MoveAction::Stay, refusal.detail),
+                    Err(refusal) => stays(MoveAction::Stay, refusal.detail.to_string()),
                 }
             }
         });

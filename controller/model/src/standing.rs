@@ -58,7 +58,8 @@ pub fn standing(state: &State, object: &Object, requested_urn: &Urn, audience: A
         power_state,
         deleted_at: object.deleted_at,
         reason,
-        message,
+        message: message.as_deref().map(str::to_owned),
+        message_id: message.and_then(|message| message.id()),
         step: step(state, object, audience),
         host: host.or_else(|| object.service_hosts().first().cloned()).filter(|_| audience.operator),
         uid: audience.operator.then(|| object.uid.to_string()),
@@ -76,7 +77,8 @@ fn step(state: &State, object: &Object, audience: Audience) -> Option<StandingSt
             if let Some((_, host)) = unavailable {
                 // The agent cannot act, so the step waits for an operator.
                 step.owner = StepOwner::Operator.name().to_owned();
-                host.step.info().waits_for.clone_into(&mut step.waits_for);
+                let waits_for = &host.step.info().waits_for;
+                (step.waits_for, step.waits_for_id) = (waits_for.to_string(), waits_for.id());
             }
             Some(step)
         }
@@ -90,12 +92,18 @@ fn describe_step(state: &State, object: &Object, current: CurrentStep, audience:
     let info = current.step.info();
     let missed: Option<&Overdue> = overdue(state, object);
     let deadline_seconds = audience.limit_seconds(state, object, &current);
-    let mut next = info.next.to_owned();
+    let mut next = info.next.clone();
     let failed = missed.is_some() && object.status.state == Phase::Error;
     if info.on_timeout == TimeoutPolicy::Fail && !failed && !object.is_deleting() {
-        next.push_str(" If the deadline passes, the state becomes error, but Rempart keeps retrying.");
+        next = next.followed_by(message!(
+            "wait.deadline",
+            "If the deadline passes, the state becomes error, but Rempart keeps retrying."
+        ));
     } else if failed {
-        next.push_str(" The state remains error until then, or until the next request for this resource.");
+        next = next.followed_by(message!(
+            "wait.overdue",
+            "The state remains error until then, or until the next request for this resource."
+        ));
     }
     let limit_ms = i64::try_from(deadline_seconds.saturating_mul(1000)).unwrap_or(i64::MAX);
     StandingStep {
@@ -106,8 +114,10 @@ fn describe_step(state: &State, object: &Object, current: CurrentStep, audience:
         deadline: Timestamp::from_unix_ms(current.since.unix_ms().saturating_add(limit_ms)),
         overdue: missed.is_some(),
         overdue_since: missed.map(|missed| missed.at),
-        waits_for: info.waits_for.to_owned(),
-        next,
+        waits_for: info.waits_for.to_string(),
+        waits_for_id: info.waits_for.id(),
+        next: next.to_string(),
+        next_id: next.id(),
     }
 }
 

@@ -7,6 +7,7 @@ use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
 use crate::composite;
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::spec::{Spec, StatusFields};
 use crate::core::state::State;
@@ -57,7 +58,7 @@ pub struct StatusView {
 #[derive(Debug, Clone, PartialEq)]
 pub struct ViewContext {
     /// The explanation, if any: a stable reason, and a message for this caller.
-    explanation: Option<(String, String)>,
+    explanation: Option<(String, Message)>,
     fields: StatusFields,
     /// The state that a composite resource has by its parts, if that differs from the stored one.
     phase: Option<Phase>,
@@ -168,8 +169,11 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
     if let Some(since) = lost_since(object).filter(|_| shared.state == Phase::Active) {
         shared.enter(Phase::Error, since);
     }
-    shared.explain(context.explanation.as_ref().map(|(reason, message)| (reason.as_str(), message.clone())));
+    shared.explain(
+        context.explanation.as_ref().map(|(reason, message)| (reason.as_str(), message.as_str().to_owned())),
+    );
     let mut fields = context.fields;
+    fields.set_some("messageId", context.explanation.and_then(|(_, message)| message.id()));
     fields.set_some("owner", context.owner);
     object.spec.rules().own_status(object, &mut fields);
     StatusView { shared: Some(shared), members: fields.into_map() }

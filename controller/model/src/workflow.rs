@@ -44,7 +44,7 @@ pub fn plan(
         ($($workflow:ident($name:literal, [$($kind:ident),+])),+) => {
             match (workflow, urn.kind()) {
                 $($((Workflow::$workflow(request), Kind::$kind) => Plan::<_, spec_of::$kind>::plan(&mut planner, urn, request),)+)+
-                _ => Err(Refusal::conflict(format!("{urn} does not support the workflow {}", workflow.name()))),
+                _ => Err(Refusal::conflict(message!("workflow.unsupported", "{urn} does not support the workflow {}", workflow.name()))),
             }
         };
     }

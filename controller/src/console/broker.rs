@@ -171,7 +171,7 @@ impl ConsoleBroker {
         match self.node.propose(Proposal(envelope.encode().into())).await {
             Ok(outcome) => match &*outcome {
                 Ok(_) => Ok(()),
-                Err(refusal) => Err(ConsoleError::Token(refusal.detail.clone())),
+                Err(refusal) => Err(ConsoleError::Token(refusal.detail.to_string())),
             },
             Err(ProposeError::TooLarge { bytes }) => {
                 Err(ConsoleError::Internal(format!("log entry too large: {bytes} bytes")))

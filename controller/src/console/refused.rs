@@ -71,9 +71,9 @@ impl From<ServiceError> for ConsoleError {
                 "you do not have permission to do this; ask an owner of the tenant, or the operator of this cloud".to_owned(),
             ),
             ServiceError::Refused(refusal) if refusal.class == RefusalClass::NotFound => {
-                ConsoleError::NotFound(refusal.detail)
+                ConsoleError::NotFound(refusal.detail.into())
             }
-            ServiceError::Refused(refusal) => ConsoleError::Conflict(refusal.detail),
+            ServiceError::Refused(refusal) => ConsoleError::Conflict(refusal.detail.into()),
             ServiceError::Fault(Fault::Internal(message)) => ConsoleError::Internal(message),
             other => {
                 tracing::debug!(error = %other, "console temporarily unavailable");

@@ -47,13 +47,16 @@ async fn begin(
     let bytes = read(&head.headers, body).await?;
     let at = || vec![ProblemSource { pointer: "/recipients".to_owned(), parameter: String::new() }];
     let wanted: BackupRequest = serde_json::from_slice(&bytes).map_err(|error| {
-        ApiError::Malformed(at(), format!("the body must be {{\"recipients\": [\"age1...\"]}}: {error}"))
+        ApiError::Malformed(
+            at(),
+            format!("the body must be {{\"recipients\": [\"age1...\"]}}: {error}").into(),
+        )
     })?;
     let (summary, pieces) =
         settings.backups.take(&caller, &wanted.recipients).await.map_err(|error| match error {
-            BackupError::InvalidRecipients(why) => ApiError::Invalid(at(), why),
+            BackupError::InvalidRecipients(why) => ApiError::Invalid(at(), why.into()),
             BackupError::NotNow(why) => {
-                ApiError::Custom(axum::http::StatusCode::CONFLICT, ProblemType::ResourceConflict, why)
+                ApiError::Custom(axum::http::StatusCode::CONFLICT, ProblemType::ResourceConflict, why.into())
             }
             BackupError::Service(error) => ApiError::Service(error),
             BackupError::Keys(_) | BackupError::Store(_) => {

@@ -7,7 +7,7 @@ use rempart_api::migration::Drain;
 use rempart_api::settings::{self, KEEP_OMITTED};
 use rempart_api::storage::BlobSpec;
 use rempart_api::{Kind, ProblemSource, StringMap, Urn, json};
-use rempart_model::{Spec, SpecError, SpecErrorKind, canonical_tenant, read_shape};
+use rempart_model::{Message, Spec, SpecError, SpecErrorKind, canonical_tenant, message, read_shape};
 use serde_json::Value;
 
 use super::problem::ApiError;
@@ -24,8 +24,9 @@ pub(super) fn parse_put(
     bytes: &[u8],
     older_client: Option<u32>,
 ) -> Result<(Body, Vec<UnknownField>), ApiError> {
-    let json = json::read(bytes)
-        .map_err(|error| ApiError::BadRequest(format!("the body is not valid JSON: {error}")))?;
+    let json = json::read(bytes).map_err(|error| {
+        ApiError::BadRequest(message!("request.body-not-json", "the body is not valid JSON: {error}"))
+    })?;
     read_put(urn, region, &json, older_client)
 }
 
@@ -43,7 +44,12 @@ pub(super) fn read_put(
                 read_replacement(urn, region, &settings::merge(urn.kind(), &Value::Null, json))?;
             (body.keeping_all_but(json), unknown)
         }
-        _ => return Err(wrong_type("/keepOmitted", "must be true or false")),
+        _ => {
+            return Err(wrong_type(
+                "/keepOmitted",
+                message!("request.must-be-boolean", "must be true or false"),
+            ));
+        }
     };
     let older_client = older_client.map(|version| OlderClient::new(version, urn.kind(), json));
     Ok((Body { older_client, ..body }, unknown))
@@ -51,7 +57,10 @@ pub(super) fn read_put(
 
 fn read_replacement(urn: &Urn, region: &str, json: &Value) -> Result<(Body, Vec<UnknownField>), ApiError> {
     let Value::Object(json) = json else {
-        return Err(ApiError::BadRequest("the body must be a JSON object".to_owned()));
+        return Err(ApiError::BadRequest(message!(
+            "request.body-not-object",
+            "the body must be a JSON object"
+        )));
     };
     let metadata = json.get("metadata").map_or(Ok(()), |metadata| check_metadata(urn, region, metadata));
     let (labels, annotations) = (labels(json), map(json, "annotations"));
@@ -77,7 +86,7 @@ fn parse_spec(urn: &Urn, json: &serde_json::Map<String, Value>) -> Result<Spec, 
         None | Some(Value::Null) if matches!(urn.kind(), Kind::Workspace | Kind::InternetGateway) => {
             Value::Object(serde_json::Map::new())
         }
-        None | Some(Value::Null) => return Err(invalid("/spec", "is required")),
+        None | Some(Value::Null) => return Err(invalid("/spec", message!("field.required", "is required"))),
         Some(spec) => spec.clone(),
     };
     let spec = match spec {
@@ -94,7 +103,7 @@ fn parse_spec(urn: &Urn, json: &serde_json::Map<String, Value>) -> Result<Spec, 
 /// Parses the target size of a resize.
 pub(super) fn parse_size(bytes: &[u8]) -> Result<Resize, ApiError> {
     let json = json::read(bytes).map_err(|error| {
-        ApiError::BadRequest(format!("the body must be {{\"skuRef\": \"skus/NAME\"}}: {error}"))
+        ApiError::BadRequest(format!("the body must be {{\"skuRef\": \"skus/NAME\"}}: {error}").into())
     })?;
     read_shape("", &json).map_err(malformed)
 }
@@ -106,7 +115,7 @@ pub(super) fn parse_drain(bytes: &[u8]) -> Result<Drain, ApiError> {
     }
     serde_json::from_slice(bytes).map_err(|_| {
         ApiError::BadRequest(
-            "the body must be empty, or {\"fallback\": F} with none, cold or shutdown".to_owned(),
+            "the body must be empty, or {\"fallback\": F} with none, cold or shutdown".into(),
         )
     })
 }
@@ -114,7 +123,7 @@ pub(super) fn parse_drain(bytes: &[u8]) -> Result<Drain, ApiError> {
 /// Parses a volume key. Errors never echo the body.
 pub(super) fn parse_key(bytes: &[u8]) -> Result<rempart_api::storage::Unlock, ApiError> {
     serde_json::from_slice(bytes)
-        .map_err(|_| ApiError::BadRequest("the body must be {\"key\": \"AGE-SECRET-KEY-1...\"}".to_owned()))
+        .map_err(|_| ApiError::BadRequest("the body must be {\"key\": \"AGE-SECRET-KEY-1...\"}".into()))
 }
 
 /// Returns a placeholder for unreadable content, for use when only permissions are checked.
@@ -128,7 +137,7 @@ pub(super) fn parse_content(bytes: &[u8]) -> Result<BlobSpec, ApiError> {
     let json = json::read(bytes).map_err(|error| {
         ApiError::BadRequest(format!(
             "the body must be {{\"sha256\", \"format\": \"raw\"|\"qcow2\", \"sizeBytes\", \"virtualSizeBytes\"}}: {error}"
-        ))
+        ).into())
     })?;
     read_shape("", &json).map_err(malformed)
 }
@@ -144,7 +153,7 @@ fn labels(json: &serde_json::Map<String, Value>) -> Result<StringMap, ApiError> 
 }
 
 pub(super) fn too_many_labels(count: usize) -> ApiError {
-    invalid("/labels", &format!("has {count} labels; the limit is {MAX_LABELS}"))
+    invalid("/labels", &message!("field.too-many-labels", "has {count} labels; the limit is {MAX_LABELS}"))
 }
 
 fn map(json: &serde_json::Map<String, Value>, name: &str) -> Result<StringMap, ApiError> {
@@ -156,23 +165,25 @@ fn map(json: &serde_json::Map<String, Value>, name: &str) -> Result<StringMap, A
 }
 
 /// YAML reads `version: 2` as a number, and `tier:` as nothing.
-fn string_map_error(value: &Value) -> String {
-    let must = "must be an object of strings";
+fn string_map_error(value: &Value) -> Message {
+    let must = message!("field.string-map-required", "must be an object of strings");
     let other = value.as_object().and_then(|map| map.iter().find(|(_, value)| !value.is_string()));
     let Some((key, value)) = other else { return must.to_owned() };
     let key: String = key.chars().take(63).collect();
     match value {
         Value::Number(_) | Value::Bool(_) => {
-            format!("{must}, but {key:?} is {value}; put the value in quotes")
+            message!("field.value-needs-quotes", "{must}, but {key:?} is {value}; put the value in quotes")
         }
-        Value::Null => format!("{must}, but {key:?} has no value; write an empty value as \"\""),
-        _ => format!("{must}, but {key:?} is not a string"),
+        Value::Null => {
+            message!("field.value-missing", "{must}, but {key:?} has no value; write an empty value as \"\"")
+        }
+        _ => message!("field.value-not-string", "{must}, but {key:?} is not a string"),
     }
 }
 
 fn check_metadata(urn: &Urn, region: &str, metadata: &Value) -> Result<(), ApiError> {
     if !matches!(metadata, Value::Object(_) | Value::Null) {
-        return Err(wrong_type("/metadata", "must be an object"));
+        return Err(wrong_type("/metadata", message!("field.object-required", "must be an object")));
     }
     let of_tenant = if urn.kind() == Kind::Tenant { "name" } else { "tenant" };
     for (field, expected) in [
@@ -191,28 +202,37 @@ fn check_metadata(urn: &Urn, region: &str, metadata: &Value) -> Result<(), ApiEr
             Some(_) if expected.is_empty() => {}
             Some(Value::String(actual)) => {
                 let actual: String = actual.chars().take(80).collect();
-                let why = format!(
+                let why = message!(
+                    "field.path-mismatch",
                     "is {actual:?}, but the path has {expected:?}; make them match or omit the field"
                 );
                 return Err(invalid(&format!("/metadata/{field}"), &why));
             }
-            Some(_) => return Err(wrong_type(&format!("/metadata/{field}"), "must be a string")),
+            Some(_) => {
+                return Err(wrong_type(
+                    &format!("/metadata/{field}"),
+                    message!("field.string-required", "must be a string"),
+                ));
+            }
         }
     }
     Ok(())
 }
 
-fn wrong_type(pointer: &str, why: &str) -> ApiError {
-    malformed(SpecError { pointer: pointer.to_owned(), message: why.to_owned(), kind: SpecErrorKind::Type })
+fn wrong_type(pointer: &str, why: impl Into<Message>) -> ApiError {
+    malformed(SpecError { pointer: pointer.to_owned(), message: why.into(), kind: SpecErrorKind::Type })
 }
 
-fn invalid(pointer: &str, why: &str) -> ApiError {
-    ApiError::Invalid(vec![source(pointer)], format!("{pointer}: {why}"))
+fn invalid(pointer: &str, why: impl Into<Message>) -> ApiError {
+    let why: Message = why.into();
+    ApiError::Invalid(vec![source(pointer)], message!("field.invalid", "{pointer}: {why}"))
 }
 
 pub(super) fn malformed(SpecError { pointer, message: why, kind }: SpecError) -> ApiError {
     match kind {
-        SpecErrorKind::Type => ApiError::Malformed(vec![source(&pointer)], format!("{pointer}: {why}")),
+        SpecErrorKind::Type => {
+            ApiError::Malformed(vec![source(&pointer)], message!("field.invalid", "{pointer}: {why}"))
+        }
         SpecErrorKind::Value => invalid(&pointer, &why),
     }
 }

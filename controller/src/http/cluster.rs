@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 use rempart_api::ProblemSource;
 use rempart_api::cluster::{Replica, ReplicaSpec, ResumeRequest};
+use rempart_model::message;
 use serde::Deserialize;
 
 use super::middleware::{RequestContext, with_context};
@@ -89,7 +90,7 @@ where
 }
 
 fn parse_id(id: ReplicaIdPath) -> Result<u64, ApiError> {
-    id.map(|Path(id)| id).map_err(|_| ApiError::NoRoute("a controller ID must be a number".to_owned()))
+    id.map(|Path(id)| id).map_err(|_| ApiError::NoRoute("a controller ID must be a number".into()))
 }
 
 async fn list(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
@@ -117,7 +118,10 @@ async fn show(
         let found: Option<Replica> = list.items.into_iter().find(|replica| replica.id == id);
         match found {
             Some(replica) => Ok(axum::Json(replica).into_response()),
-            None => Err(ApiError::NoRoute(format!("controller {id} does not exist"))),
+            None => Err(ApiError::NoRoute(message!(
+                "cluster.unknown-controller",
+                "controller {id} does not exist"
+            ))),
         }
     })
     .await
@@ -136,7 +140,7 @@ async fn join(
             let at = ProblemSource { pointer: "/spec/address".to_owned(), parameter: String::new() };
             ApiError::Malformed(
                 vec![at],
-                format!("the body must be {{\"spec\": {{\"address\": \"HOST:PORT\"}}}}: {error}"),
+                format!("the body must be {{\"spec\": {{\"address\": \"HOST:PORT\"}}}}: {error}").into(),
             )
         })?;
         Ok(ClusterCall::Join { replica_id, address: sent.spec.address })
@@ -166,7 +170,10 @@ async fn resume_writes(Shared(settings): Shared<Arc<HttpSettings>>, request: Htt
         let bytes = read(&head.headers, body).await?;
         let sent: ResumeRequest = serde_json::from_slice(&bytes).map_err(|error| {
             let at = ProblemSource { pointer: "/without".to_owned(), parameter: String::new() };
-            ApiError::Malformed(vec![at], format!("the body must be {{\"without\": [\"HOST\"]}}: {error}"))
+            ApiError::Malformed(
+                vec![at],
+                format!("the body must be {{\"without\": [\"HOST\"]}}: {error}").into(),
+            )
         })?;
         Ok(ClusterCall::Resume { without: sent.without })
     })

@@ -142,7 +142,7 @@ async fn open(
         })?;
         let upgrade = WebSocketUpgrade::from_request_parts(&mut head, &()).await;
         let upgrade = upgrade.map_err(|error| {
-            ApiError::BadRequest(format!("this path requires a WebSocket upgrade: {}", error.body_text()))
+            ApiError::BadRequest(format!("this path requires a WebSocket upgrade: {}", error.body_text()).into())
         })?;
         let line = settings.consoles.open(&urn, kind, &token).await?;
         let stopping = settings.consoles.stopping();
@@ -181,7 +181,7 @@ async fn read_log(
 fn target(
     names: Result<Path<PathParams>, axum::extract::rejection::PathRejection>,
 ) -> Result<(Urn, ConsoleKind), ApiError> {
-    let no_route = |why: String| ApiError::NoRoute(why);
+    let no_route = |why: String| ApiError::NoRoute(why.into());
     let Path((tenant, workspace, instance, kind)) = names.map_err(|_| no_route("no such path".to_owned()))?;
     for name in [&tenant, &workspace, &instance] {
         rempart_api::check_name(name).map_err(|error| no_route(format!("{name:?}: {error}")))?;
@@ -205,7 +205,7 @@ fn tail_bytes(query: &str) -> Result<u32, ApiError> {
     };
     value.parse().ok().filter(|bytes| (1..=MAX_LOG_BYTES).contains(bytes)).ok_or_else(|| {
         let why = format!("must be an integer from 1 to {MAX_LOG_BYTES}");
-        ApiError::InvalidParameter("tailBytes".to_owned(), why)
+        ApiError::InvalidParameter("tailBytes".to_owned(), why.into())
     })
 }
 
@@ -216,7 +216,7 @@ impl From<ConsoleError> for ApiError {
         let (status, class) = match &refused {
             ConsoleError::Token(why) => return ApiError::Unauthenticated(AuthError::invalid(why.clone())),
             ConsoleError::Forbidden(why) => {
-                let forbidden = ApiError::Custom(S::FORBIDDEN, P::Forbidden, why.clone());
+                let forbidden = ApiError::Custom(S::FORBIDDEN, P::Forbidden, why.clone().into());
                 return ApiError::Coded(ErrorCode::PermissionDenied, Box::new(forbidden));
             }
             ConsoleError::NotFound(_) => (S::NOT_FOUND, P::ResourceNotFound),
@@ -228,7 +228,7 @@ impl From<ConsoleError> for ApiError {
                 return ApiError::internal();
             }
         };
-        ApiError::Custom(status, class, refused.to_string())
+        ApiError::Custom(status, class, refused.to_string().into())
     }
 }
 

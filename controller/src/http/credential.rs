@@ -57,7 +57,8 @@ pub(super) fn cookie_value<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a
 
 /// Refuses cross-site requests.
 pub(super) fn check_same_origin(headers: &HeaderMap, reads: bool) -> Result<(), ApiError> {
-    let refuse = |why: String| Err(ApiError::Custom(StatusCode::FORBIDDEN, ProblemType::Forbidden, why));
+    let refuse =
+        |why: String| Err(ApiError::Custom(StatusCode::FORBIDDEN, ProblemType::Forbidden, why.into()));
     // Browsers set this header, and scripts cannot change it.
     if let Some(site) = headers.get("sec-fetch-site")
         && site != "same-origin"

@@ -57,8 +57,7 @@ async fn read(
 ) -> Response {
     let settings = &*settings;
     with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let Path((tenant, workspace, name)) =
-            names.map_err(|_| ApiError::NoRoute("no such path".to_owned()))?;
+        let Path((tenant, workspace, name)) = names.map_err(|_| ApiError::NoRoute("no such path".into()))?;
         check_names(&[&tenant, &workspace, &name])?;
         let snapshot = Urn::in_workspace(Kind::Snapshot, canonical_tenant(&tenant), &workspace, &name);
         let caller = caller(settings, &context, request.headers()).await?;
@@ -96,7 +95,7 @@ async fn read_file(
     let settings = &*settings;
     with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
         let Path(PathParams { tenant, workspace, name }) =
-            names.map_err(|_| ApiError::NoRoute("no such path".to_owned()))?;
+            names.map_err(|_| ApiError::NoRoute("no such path".into()))?;
         check_names(&[&tenant, &name])?;
         check_names(workspace.as_deref().as_slice())?;
         let tenant = canonical_tenant(&tenant);
@@ -146,7 +145,7 @@ async fn read_file(
 
 fn check_names(names: &[&str]) -> Result<(), ApiError> {
     names.iter().try_for_each(|name| {
-        rempart_api::check_name(name).map_err(|error| ApiError::NoRoute(format!("{name:?}: {error}")))
+        rempart_api::check_name(name).map_err(|error| ApiError::NoRoute(format!("{name:?}: {error}").into()))
     })
 }
 
@@ -158,7 +157,7 @@ fn resolve_range(range: Option<(u64, u64)>, size: u64) -> Result<Range<u64>, Api
         return Err(ApiError::Custom(
             StatusCode::RANGE_NOT_SATISFIABLE,
             ProblemType::InvalidRequest,
-            message,
+            message.into(),
         ));
     }
     Ok(offset..if length == 0 { size } else { offset.saturating_add(length).min(size) })
@@ -201,7 +200,7 @@ fn volume(query: &str) -> Result<String, ApiError> {
             Some(("volume", name)) => {
                 let name = decode(name, true);
                 let name = name.ok_or_else(|| {
-                    ApiError::InvalidParameter("volume".to_owned(), "is not a valid name".to_owned())
+                    ApiError::InvalidParameter("volume".to_owned(), "is not a valid name".into())
                 });
                 volume = name?.into_owned();
             }
@@ -209,7 +208,7 @@ fn volume(query: &str) -> Result<String, ApiError> {
                 let name: String = pair.split('=').next().unwrap_or_default().chars().take(64).collect();
                 return Err(ApiError::InvalidParameter(
                     name,
-                    "is not known here; the only supported parameter is volume".to_owned(),
+                    "is not known here; the only supported parameter is volume".into(),
                 ));
             }
         }

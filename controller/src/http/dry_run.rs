@@ -14,7 +14,7 @@ use rempart_api::dry_run::{
 use rempart_api::fields::UnknownField;
 use rempart_api::migration::{MovePreview, MoveRequest, name_for};
 use rempart_api::{Kind, Urn, abridge, json};
-use rempart_model::{HostAction, preview_drain, preview_migration};
+use rempart_model::{HostAction, message, preview_drain, preview_migration};
 use serde::de::DeserializeOwned;
 
 use super::cluster::method_not_allowed;
@@ -62,7 +62,7 @@ fn preview(
     let preview = match request {
         MoveRequest::Drain { host, fallback } => {
             rempart_api::check_short_name(&host)
-                .map_err(|error| ApiError::BadRequest(format!("host name: {error}")))?;
+                .map_err(|error| ApiError::BadRequest(format!("host name: {error}").into()))?;
             let urn = Urn::global(Kind::Host, &host);
             let call = Call::Host { urn, if_unmodified_since: None, action: HostAction::Drain(fallback) };
             run.write(caller, call).map_err(ApiError::Service)?;
@@ -102,7 +102,9 @@ async fn answer_writes(Shared(settings): Shared<Arc<HttpSettings>>, request: Htt
             tokio::task::consume_budget().await;
         }
         let mut report = DryRunReport::default();
-        (report.answers, report.warnings) = (answers, run.warnings(&caller));
+        report.answers = answers;
+        (report.warnings, report.warning_ids) =
+            run.warnings(&caller).iter().map(|warning| (warning.to_string(), warning.id())).unzip();
         Ok(axum::Json(report).into_response())
     })
     .await
@@ -136,22 +138,25 @@ async fn answer_permissions(
 fn parse<T: DeserializeOwned>(bytes: &[u8], shape: &str) -> Result<T, ApiError> {
     let read = json::read(bytes).map_err(|error| error.to_string());
     read.and_then(|json| serde_json::from_value(json).map_err(|error| error.to_string()))
-        .map_err(|error| ApiError::BadRequest(format!("the body must be {shape}: {error}")))
+        .map_err(|error| ApiError::BadRequest(format!("the body must be {shape}: {error}").into()))
 }
 
 fn check_count(count: usize, noun: &str) -> Result<(), ApiError> {
     if count <= MAX_WRITES {
         return Ok(());
     }
-    Err(ApiError::BadRequest(format!(
-        "a dry run accepts at most {MAX_WRITES} {noun}, not {count}; split the request"
-    )))
+    Err(ApiError::BadRequest(
+        format!("a dry run accepts at most {MAX_WRITES} {noun}, not {count}; split the request").into(),
+    ))
 }
 
 /// Parses a path, refusing routes that the caller may not use at all.
 fn route(caller: &Caller, path: &str) -> Result<Route, ApiError> {
     let other = || {
-        ApiError::NoRoute("a dry run accepts only the paths of resources, collections and actions".to_owned())
+        ApiError::NoRoute(message!(
+            "request.dry-run-path",
+            "a dry run accepts only the paths of resources, collections and actions"
+        ))
     };
     let route = Route::parse(path.split_once('?').map_or(path, |(path, _)| path)).ok_or_else(other)?;
     if route.is_operators() && !caller.operates {
@@ -190,7 +195,7 @@ fn validate_write(
         if route.is_shared_tenant_by_alias { headers::check_shared_tenant_confirmed(sent) } else { Ok(()) };
     let mut call = route.target.call(&Method::PUT)?;
     let Call::Put { urn, .. } = &call else {
-        return Err(ApiError::BadRequest("a dry run accepts only writes to resources".to_owned()));
+        return Err(ApiError::BadRequest("a dry run accepts only writes to resources".into()));
     };
     match confirmed.and_then(|()| body::read_put(urn, region, &write.body, headers::older_client(sent))) {
         Ok((parsed, unknown)) => {

@@ -17,6 +17,7 @@ use axum::routing::{MethodRouter, get};
 use bytes::Bytes;
 use rempart_api::events::{Current, Gone};
 use rempart_api::{ProblemType, Urn};
+use rempart_model::{Message, message};
 use tokio::sync::watch;
 
 use super::cluster::method_not_allowed;
@@ -53,7 +54,11 @@ impl WatchLimiter {
             let why = format!(
                 "you already have {MAX_WATCHES_PER_CALLER} watches on this controller; close some, or use one watch for several collections"
             );
-            return Err(ApiError::Custom(StatusCode::TOO_MANY_REQUESTS, ProblemType::ResourceConflict, why));
+            return Err(ApiError::Custom(
+                StatusCode::TOO_MANY_REQUESTS,
+                ProblemType::ResourceConflict,
+                why.into(),
+            ));
         }
         *own += 1;
         Ok(WatchPermit { watches: self.clone(), subject: subject.to_owned() })
@@ -170,23 +175,28 @@ fn parse_watch(query: &str, headers: &HeaderMap) -> Result<WatchScope, ApiError>
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         let Some(name) = decode(name, true) else { continue };
-        let refuse = |why: String| ApiError::InvalidParameter(name.to_string(), why);
-        let value =
-            || decode(value, true).ok_or_else(|| refuse("is not valid percent-encoded UTF-8".to_owned()));
+        let refuse = |why: Message| ApiError::InvalidParameter(name.to_string(), why);
+        let value = || {
+            decode(value, true).ok_or_else(|| {
+                refuse(message!("field.invalid-encoding", "is not valid percent-encoded UTF-8"))
+            })
+        };
         match &*name {
             "of" => {
                 let value = value()?;
                 let urn = parse_reference(&value).ok_or_else(|| {
-                    refuse(format!("{value:?} is neither a resource nor a collection; {REFERENCE_HINT}"))
+                    refuse(
+                        format!("{value:?} is neither a resource nor a collection; {REFERENCE_HINT}").into(),
+                    )
                 })?;
                 urns.push(urn);
             }
             "labels" if !value()?.is_empty() => {
-                selector = Some(Selector::parse(&value()?).map_err(|error| refuse(error.to_string()))?);
+                selector =
+                    Some(Selector::parse(&value()?).map_err(|error| refuse(error.to_string().into()))?);
             }
             "after" if !value()?.is_empty() => {
-                after =
-                    Some(value()?.parse().map_err(|_| refuse("must be the index of an event".to_owned()))?);
+                after = Some(value()?.parse().map_err(|_| refuse("must be the index of an event".into()))?);
             }
             _ => {}
         }
@@ -195,7 +205,7 @@ fn parse_watch(query: &str, headers: &HeaderMap) -> Result<WatchScope, ApiError>
         let why = format!(
             "must be specified once per resource or collection, at most {MAX_WATCHED} times; {REFERENCE_HINT}"
         );
-        return Err(ApiError::InvalidParameter("of".to_owned(), why));
+        return Err(ApiError::InvalidParameter("of".to_owned(), why.into()));
     }
     // Browsers send this header on reconnect. An id that is not ours is treated as absent.
     let last = headers.get("last-event-id").and_then(|value| value.to_str().ok());

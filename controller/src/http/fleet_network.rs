@@ -37,9 +37,9 @@ async fn change_policy(Shared(settings): Shared<Arc<HttpSettings>>, request: Htt
     change(&settings, request, |request| async {
         let (head, body) = request.into_parts();
         let sent = serde_json::from_slice(&read(&head.headers, body).await?).map_err(|error| {
-            ApiError::BadRequest(format!(
-                "the body must be an object with settings of the network policy: {error}"
-            ))
+            ApiError::BadRequest(
+                format!("the body must be an object with settings of the network policy: {error}").into(),
+            )
         })?;
         Ok(ClusterCall::Network(NetworkCommand::Change(sent)))
     })

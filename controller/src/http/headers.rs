@@ -90,7 +90,7 @@ pub(super) fn deleted(headers: &HeaderMap) -> Result<DeletedFilter, ApiError> {
     let refuse = |why: &str| {
         Err(ApiError::BadRequest(format!(
             "accept: deleted {why}; it must be true (include deleted resources) or only (list only deleted resources)"
-        )))
+        ).into()))
     };
     let mut requested = None;
     for range in json_ranges(headers).filter(|range| range.accepted) {
@@ -138,11 +138,7 @@ pub(super) fn check_json(headers: &HeaderMap) -> Result<(), ApiError> {
 /// tags, so any other entity tag condition fails.
 pub(super) fn is_create_only(headers: &HeaderMap, is_put: bool) -> Result<bool, ApiError> {
     let failed = |why: &str| {
-        Err(ApiError::Custom(
-            StatusCode::PRECONDITION_FAILED,
-            ProblemType::PreconditionFailed,
-            why.to_owned(),
-        ))
+        Err(ApiError::Custom(StatusCode::PRECONDITION_FAILED, ProblemType::PreconditionFailed, why.into()))
     };
     if headers.contains_key(header::IF_MATCH) {
         return failed(
@@ -200,8 +196,7 @@ pub(super) fn version(headers: &HeaderMap) -> Result<Option<u64>, ApiError> {
     // Versions start at 1, so a negative value, like 0, never matches.
     number.map(|number| Some(u64::try_from(number).unwrap_or(0))).ok_or_else(|| {
         ApiError::BadRequest(
-            "if-unmodified-since must be a single integer: the expected metadata.resourceVersion of the resource"
-                .to_owned(),
+            "if-unmodified-since must be a single integer: the expected metadata.resourceVersion of the resource".into(),
         )
     })
 }
@@ -214,7 +209,9 @@ pub(super) fn may_be_stale(headers: &HeaderMap) -> Result<bool, ApiError> {
     match headers.get(CONSISTENCY).map(|value| value.as_bytes()) {
         None | Some(b"linearizable") => Ok(false),
         Some(b"stale") => Ok(true),
-        Some(_) => Err(ApiError::BadRequest(format!("{CONSISTENCY} must be \"linearizable\" or \"stale\""))),
+        Some(_) => {
+            Err(ApiError::BadRequest(format!("{CONSISTENCY} must be \"linearizable\" or \"stale\"").into()))
+        }
     }
 }
 

@@ -48,15 +48,8 @@ use axum::http::{HeaderMap, Method, Request as HttpRequest, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use rempart_api::Kind;
 use rempart_api::action::InstanceAction;
-use rempart_model::HostAction;
+use rempart_model::{HostAction, message};
 use uuid::Uuid;
-
-pub use audit::{AssistantJournal, RefusalJournal};
-pub use events::WatchLimiter;
-pub use problem::StatusTable;
-pub use rate_limit::RateLimiter;
-pub use self_service::SelfService;
-pub use upload::Uploads;
 
 use crate::audit_trail::AuditTrail;
 use crate::auth::{Authenticator, Principal};
@@ -64,10 +57,16 @@ use crate::backup::Backups;
 use crate::blob::Blobs;
 use crate::console::Consoles;
 use crate::service::{Call, Caller, Json, Reply, Request, Service, ServiceError, traceparent};
+pub use audit::{AssistantJournal, RefusalJournal};
 use credential::Credential;
+pub use events::WatchLimiter;
 use middleware::{RequestContext, with_context};
 use problem::ApiError;
+pub use problem::StatusTable;
+pub use rate_limit::RateLimiter;
 use route::{Route, no_route};
+pub use self_service::SelfService;
+pub use upload::Uploads;
 
 /// Largest body of a request, in bytes.
 pub const MAX_BODY_BYTES: usize = 1 << 20;
@@ -377,7 +376,7 @@ async fn read(headers: &HeaderMap, body: Body) -> Result<bytes::Bytes, ApiError>
                 }
                 source = inner.source();
             }
-            Err(ApiError::BadRequest(format!("cannot read the body: {error}")))
+            Err(ApiError::BadRequest(message!("request.body-unreadable", "cannot read the body: {error}")))
         }
         Err(_) => Err(ApiError::TooSlow),
     }

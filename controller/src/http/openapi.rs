@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 
 use rempart_api::catalogue::RegionZones;
 use rempart_api::console::{ConsoleAccess, MAX_LOG_BYTES};
+use rempart_api::message::MessageId;
 use rempart_api::sku::SkuStatus;
 use rempart_api::standing::{self, Standing};
 use rempart_api::storage::BlobSpec;
@@ -314,6 +315,9 @@ fn status(kind: Kind, schemas: &mut SchemaGenerator) -> Option<Value> {
         let description = "URN of the instance, network or workspace that this resource was created for";
         status["properties"] = json!({ "owner": { "type": "string", "description": description } });
     }
+    status["properties"]["messageId"] = schemas.subschema_for::<MessageId>().to_value();
+    status["properties"]["messageId"]["description"] =
+        "The id of the message in the newest condition, for its translation".into();
     Some(status)
 }
 

@@ -45,7 +45,7 @@ pub(super) fn tenant_audit() -> MethodRouter<Arc<HttpSettings>> {
 /// Parses the query, ignoring unknown parameters as everywhere.
 pub(super) fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, ApiError> {
     let read = Query::try_from_uri(uri).map(|Query(read)| read);
-    read.map_err(|error| ApiError::BadRequest(format!("invalid query: {}", error.body_text())))
+    read.map_err(|error| ApiError::BadRequest(format!("invalid query: {}", error.body_text()).into()))
 }
 
 async fn show_status(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {

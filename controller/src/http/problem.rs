@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use rempart_api::message::MessageId;
 use rempart_api::{ErrorCode, Problem, ProblemSource, ProblemType};
-use rempart_model::RefusalClass;
+use rempart_model::{Message, RefusalClass, message};
 
 use crate::auth::AuthError;
 use crate::blob::BlobError;
@@ -35,22 +36,22 @@ const INVALID_TOKEN: &str = "Bearer realm=\"rempart\", error=\"invalid_token\"";
 /// Reason why a request failed.
 pub(super) enum ApiError {
     Unauthenticated(AuthError),
-    NoRoute(String),
+    NoRoute(Message),
     MethodNotAllowed(&'static str),
-    BadRequest(String),
+    BadRequest(Message),
     /// A bad request, with the invalid fields.
-    Malformed(Vec<ProblemSource>, String),
-    InvalidParameter(String, String),
+    Malformed(Vec<ProblemSource>, Message),
+    InvalidParameter(String, Message),
     NotAcceptable,
     MediaType(&'static str),
     TooLarge,
     TooSlow,
     /// Rate limit exceeded, with the time to wait.
     TooOften(Duration),
-    Invalid(Vec<ProblemSource>, String),
+    Invalid(Vec<ProblemSource>, Message),
     Blob(BlobError),
     /// A response decided elsewhere, with its message for the caller.
-    Custom(StatusCode, ProblemType, String),
+    Custom(StatusCode, ProblemType, Message),
     /// Another failure, with a code.
     Coded(ErrorCode, Box<ApiError>),
     Service(ServiceError),
@@ -80,10 +81,11 @@ impl ApiError {
     }
 
     pub(super) fn into_response(self, path: &str, table: StatusTable) -> Response {
-        let ProblemResponse { problem, allow, challenge, wait_seconds } = self.problem_response(path, table);
+        let ProblemResponse { problem, detail_id, allow, challenge, wait_seconds } =
+            self.problem_response(path, table);
         let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let reason = FailureReason(truncate(&problem.detail, 256));
-        let mut response = (status, axum::Json(problem)).into_response();
+        let mut response = (status, axum::Json(problem.with_detail_id(detail_id))).into_response();
         response.extensions_mut().insert(reason);
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
@@ -123,7 +125,8 @@ impl ApiError {
             }
             ApiError::TooOften(wait) => {
                 wait_seconds = wait.as_secs() + 1;
-                let detail = format!(
+                let detail = message!(
+                    "request.rate-limited",
                     "rate limit exceeded; wait {wait_seconds} s (see retry-after) and reduce the request rate"
                 );
                 (S::TOO_MANY_REQUESTS, P::InvalidRequest, detail)
@@ -131,12 +134,16 @@ impl ApiError {
             ApiError::Unauthenticated(AuthError { why, had_token }) => {
                 // RFC 6750: a request without a token gets no error code.
                 challenge = if had_token { INVALID_TOKEN } else { NO_TOKEN };
-                (S::UNAUTHORIZED, P::Unauthorized, why)
+                (S::UNAUTHORIZED, P::Unauthorized, why.into())
             }
             ApiError::NoRoute(why) => (S::NOT_FOUND, P::ResourceNotFound, why),
             ApiError::MethodNotAllowed(allowed) => {
                 allow = Some(allowed);
-                (S::METHOD_NOT_ALLOWED, P::InvalidRequest, format!("this path supports only {allowed}"))
+                (
+                    S::METHOD_NOT_ALLOWED,
+                    P::InvalidRequest,
+                    message!("request.method-not-allowed", "this path supports only {allowed}"),
+                )
             }
             ApiError::BadRequest(why) => (S::BAD_REQUEST, P::InvalidRequest, why),
             ApiError::Malformed(at, why) => {
@@ -144,26 +151,30 @@ impl ApiError {
                 (S::BAD_REQUEST, P::InvalidRequest, why)
             }
             ApiError::InvalidParameter(parameter, why) => {
-                let detail = format!("query parameter {parameter}: {why}");
+                let detail = message!("request.query-parameter", "query parameter {parameter}: {why}");
                 sources.push(ProblemSource { pointer: String::new(), parameter });
                 (S::BAD_REQUEST, P::InvalidRequest, detail)
             }
-            ApiError::NotAcceptable => {
-                (S::NOT_ACCEPTABLE, P::InvalidRequest, "only application/json responses are supported".to_owned())
-            }
+            ApiError::NotAcceptable => (
+                S::NOT_ACCEPTABLE,
+                P::InvalidRequest,
+                message!("request.not-acceptable", "only application/json responses are supported"),
+            ),
             ApiError::MediaType(media_type) => (
                 S::UNSUPPORTED_MEDIA_TYPE,
                 P::InvalidRequest,
-                format!("the body must have content-type {media_type}"),
+                message!("request.content-type", "the body must have content-type {media_type}"),
             ),
             ApiError::TooLarge => (
                 S::PAYLOAD_TOO_LARGE,
                 P::InvalidRequest,
-                format!("the body is larger than {} bytes", super::MAX_BODY_BYTES),
+                message!("request.body-too-large", "the body is larger than {} bytes", super::MAX_BODY_BYTES),
             ),
-            ApiError::TooSlow => {
-                (S::REQUEST_TIMEOUT, P::InvalidRequest, "timed out reading the body".to_owned())
-            }
+            ApiError::TooSlow => (
+                S::REQUEST_TIMEOUT,
+                P::InvalidRequest,
+                message!("request.body-timeout", "timed out reading the body"),
+            ),
             ApiError::Invalid(at, why) => {
                 sources = at;
                 (refusal_status(table, S::UNPROCESSABLE_ENTITY), P::ValidationError, why)
@@ -180,16 +191,22 @@ impl ApiError {
             ApiError::Custom(status, class, why) => (status, class, why),
             ApiError::Service(ServiceError::Revoked) => {
                 challenge = INVALID_TOKEN;
-                let why = "the token, or the key of its service account, has been revoked; get a new one";
-                (S::UNAUTHORIZED, P::Unauthorized, why.to_owned())
+                let why = message!(
+                    "auth.token-revoked",
+                    "the token, or the key of its service account, has been revoked; get a new one"
+                );
+                (S::UNAUTHORIZED, P::Unauthorized, why)
             }
             ApiError::Service(ServiceError::Forbidden) => (
                 S::FORBIDDEN,
                 P::Forbidden,
-                "you do not have permission to do this; ask an owner of the tenant, or the operator of this cloud".to_owned(),
+                message!(
+                    "request.forbidden",
+                    "you do not have permission to do this; ask an owner of the tenant, or the operator of this cloud"
+                ),
             ),
             ApiError::Service(ServiceError::Parameter { parameter, why }) => {
-                let detail = format!("query parameter {parameter}: {why}");
+                let detail = message!("request.query-parameter", "query parameter {parameter}: {why}");
                 sources.push(ProblemSource { pointer: String::new(), parameter });
                 (S::BAD_REQUEST, P::InvalidRequest, detail)
             }
@@ -197,11 +214,15 @@ impl ApiError {
                 sources = refusal.sources;
                 let (status, class) = match refusal.class {
                     RefusalClass::NotFound => (S::NOT_FOUND, P::ResourceNotFound),
-                    RefusalClass::ParentNotFound => (refusal_status(table, S::NOT_FOUND), P::ResourceNotFound),
+                    RefusalClass::ParentNotFound => {
+                        (refusal_status(table, S::NOT_FOUND), P::ResourceNotFound)
+                    }
                     RefusalClass::Forbidden => (S::FORBIDDEN, P::Forbidden),
                     RefusalClass::Conflict => (refusal_status(table, S::CONFLICT), P::ResourceConflict),
                     RefusalClass::PreconditionFailed => (S::PRECONDITION_FAILED, P::PreconditionFailed),
-                    RefusalClass::Invalid => (refusal_status(table, S::UNPROCESSABLE_ENTITY), P::ValidationError),
+                    RefusalClass::Invalid => {
+                        (refusal_status(table, S::UNPROCESSABLE_ENTITY), P::ValidationError)
+                    }
                 };
                 (status, class, refusal.detail)
             }
@@ -215,17 +236,20 @@ impl ApiError {
             instance: truncate_path(path).to_owned(),
             sources: sources.iter().map(truncate_source).collect(),
         };
+        // The arguments of an abridged text would repeat the input in full.
+        let detail_id = detail.id().filter(|_| detail == problem.detail);
         let problem = match cause {
             Some((code, resources)) => problem.with_code(code, &resources),
             None => problem,
         };
-        ProblemResponse { problem, allow, challenge, wait_seconds }
+        ProblemResponse { problem, detail_id, allow, challenge, wait_seconds }
     }
 }
 
 /// A problem and the values of its response headers.
 struct ProblemResponse {
     problem: Problem,
+    detail_id: Option<MessageId>,
     /// Methods that the path supports.
     allow: Option<&'static str>,
     challenge: &'static str,
@@ -246,15 +270,6 @@ fn truncate_path(path: &str) -> &str {
     &path[..end]
 }
 
-#[test]
-fn truncated_path_stays_a_valid_uri_reference() {
-    assert_eq!(truncate_path("/a%C3"), "/a%C3");
-    for (letters, length) in [(252, 255), (253, 256), (254, 254), (255, 255), (256, 256)] {
-        let path = format!("{}%C3%A9", "a".repeat(letters));
-        assert_eq!(truncate_path(&path).len(), length, "{letters}");
-    }
-}
-
 fn truncate(text: &str, characters: usize) -> String {
     text.chars().take(characters).collect()
 }
@@ -266,44 +281,82 @@ fn refusal_status(table: StatusTable, by_spec: StatusCode) -> StatusCode {
     }
 }
 
-fn fault_problem(fault: &Fault) -> (StatusCode, ProblemType, String) {
+fn fault_problem(fault: &Fault) -> (StatusCode, ProblemType, Message) {
     let unavailable =
-        |detail: String| (StatusCode::SERVICE_UNAVAILABLE, ProblemType::InternalServerError, detail);
-    let busy = |message: &str| unavailable(format!("{message}; try again in a few seconds"));
+        |detail: Message| (StatusCode::SERVICE_UNAVAILABLE, ProblemType::InternalServerError, detail);
+    let busy = |message: Message| {
+        unavailable(message!("request.retry-soon", "{message}; try again in a few seconds"))
+    };
     match fault {
-        Fault::NoLeader | Fault::LeadershipLost | Fault::LeaderUnreachable | Fault::Behind | Fault::Stopping => {
-            busy("the control plane is changing its leader, or a majority of its controllers is unreachable")
-        }
-        Fault::NoMajority { in_doubt: false } => {
-            busy("the control plane is unavailable: a majority of its controllers is unreachable")
-        }
-        Fault::NoMajority { in_doubt: true } => unavailable(
+        Fault::NoLeader
+        | Fault::LeadershipLost
+        | Fault::LeaderUnreachable
+        | Fault::Behind
+        | Fault::Stopping => busy(message!(
+            "request.election-in-progress",
+            "the control plane is changing its leader, or a majority of its controllers is unreachable"
+        )),
+        Fault::NoMajority { in_doubt: false } => busy(message!(
+            "request.no-quorum",
+            "the control plane is unavailable: a majority of its controllers is unreachable"
+        )),
+        Fault::NoMajority { in_doubt: true } => unavailable(message!(
+            "request.no-quorum-outcome-unknown",
             "the control plane is unavailable: a majority of its controllers is unreachable. The request may or may not take \
              effect once it recovers: read the resource then, or repeat the request"
-                .to_owned(),
-        ),
-        Fault::Excluded(_) => {
-            unavailable("this controller is no longer part of the control plane; use another one".to_owned())
+        )),
+        Fault::Excluded(_) => unavailable(message!(
+            "request.controller-removed",
+            "this controller is no longer part of the control plane; use another one"
+        )),
+        Fault::NotFounded => {
+            busy(message!("request.cluster-incomplete", "the control plane is not bootstrapped yet"))
         }
-        Fault::NotFounded => busy("the control plane is not bootstrapped yet"),
-        Fault::Overloaded => busy("the control plane has too many writes in progress"),
-        Fault::StoreBehind => busy("the control plane's database cannot keep up with the write rate"),
-        Fault::ManySearches => {
-            busy("too many searches of large collections are in progress; search by name, or by more common labels")
+        Fault::Overloaded => {
+            busy(message!("request.too-many-writes", "the control plane has too many writes in progress"))
         }
-        Fault::OutcomeUnknown => unavailable(
+        Fault::StoreBehind => busy(message!(
+            "request.database-slow",
+            "the control plane's database cannot keep up with the write rate"
+        )),
+        Fault::ManySearches => busy(message!(
+            "request.too-many-searches",
+            "too many searches of large collections are in progress; search by name, or by more common labels"
+        )),
+        Fault::OutcomeUnknown => unavailable(message!(
+            "request.timeout",
             "the request timed out and may or may not take effect; read the resource to check, or repeat the request"
-                .to_owned(),
-        ),
+        )),
         Fault::TooLarge { .. } => (
             StatusCode::PAYLOAD_TOO_LARGE,
             ProblemType::InvalidRequest,
-            "the resource is too large to store; reduce its size".to_owned(),
+            message!("request.resource-too-large", "the resource is too large to store; reduce its size"),
         ),
         Fault::Internal(_) => (
             StatusCode::INTERNAL_SERVER_ERROR,
             ProblemType::InternalServerError,
-            "internal error; report the x-request-id of this response to the operator".to_owned(),
+            message!(
+                "request.internal-error",
+                "internal error; report the x-request-id of this response to the operator"
+            ),
         ),
+    }
+}
+
+#[test]
+fn truncated_path_stays_a_valid_uri_reference() {
+    assert_eq!(truncate_path("/a%C3"), "/a%C3");
+    for (letters, length) in [(252, 255), (253, 256), (254, 254), (255, 255), (256, 256)] {
+        let path = format!("{}%C3%A9", "a".repeat(letters));
+        assert_eq!(truncate_path(&path).len(), length, "{letters}");
+    }
+}
+
+#[test]
+fn an_abridged_detail_has_no_id() {
+    for (length, has_id) in [(10, true), (100_000, false)] {
+        let urn = rempart_api::Urn::global(rempart_api::Kind::Host, &"a".repeat(length));
+        let error = ApiError::Service(rempart_model::Refusal::not_found(&urn).into());
+        assert_eq!(error.problem_response("/", StatusTable::Spec).detail_id.is_some(), has_id);
     }
 }

@@ -9,6 +9,7 @@ use axum::http::HeaderMap;
 use rempart_api::Urn;
 use rempart_api::network::Protocol;
 use rempart_api::trace::Connection;
+use rempart_model::{Message, message};
 
 use super::headers;
 use super::problem::ApiError;
@@ -29,29 +30,33 @@ pub(super) fn page(query: &str, headers: &HeaderMap) -> Result<Page, ApiError> {
         }) else {
             continue;
         };
-        let refuse = |why: String| ApiError::InvalidParameter(name.to_owned(), why);
+        let refuse = |why: Message| ApiError::InvalidParameter(name.to_owned(), why);
         if known.contains(&name) {
-            return Err(refuse("is specified twice".to_owned()));
+            return Err(refuse(message!("field.given-twice", "is specified twice")));
         }
         known.push(name);
-        let value =
-            decode(value, true).ok_or_else(|| refuse("is not valid percent-encoded UTF-8".to_owned()))?;
+        let value = decode(value, true).ok_or_else(|| {
+            refuse(message!("field.invalid-encoding", "is not valid percent-encoded UTF-8"))
+        })?;
         match name {
             "limit" => {
                 let digits = value.bytes().all(|byte| byte.is_ascii_digit());
                 let limit = value.parse().ok().filter(|limit| digits && (1..=MAX_LIMIT).contains(limit));
-                page.limit =
-                    limit.ok_or_else(|| refuse(format!("must be an integer from 1 to {MAX_LIMIT}")))?;
+                page.limit = limit.ok_or_else(|| {
+                    refuse(message!("field.integer-range", "must be an integer from 1 to {MAX_LIMIT}"))
+                })?;
             }
             "name" if value.len() > 128 => {
-                return Err(refuse(
-                    "must be at most 128 characters, the maximum length of a name".to_owned(),
-                ));
+                return Err(refuse(message!(
+                    "field.name-length",
+                    "must be at most 128 characters, the maximum length of a name"
+                )));
             }
             "name" if !value.is_empty() => page.name = Some(value.to_ascii_lowercase()),
             "skipToken" if !value.is_empty() => page.skip_token = Some(value.into_owned()),
             "labels" if !value.is_empty() => {
-                page.selector = Some(Selector::parse(&value).map_err(|error| refuse(error.to_string()))?);
+                page.selector =
+                    Some(Selector::parse(&value).map_err(|error| refuse(error.to_string().into()))?);
             }
             _ => {}
         }
@@ -63,15 +68,16 @@ pub(super) fn page(query: &str, headers: &HeaderMap) -> Result<Page, ApiError> {
 pub(super) fn reference(query: &str) -> Result<Option<Urn>, ApiError> {
     let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
     let mut refs = pairs.filter(|(name, _)| decode(name, true).is_some_and(|name| name == "ref"));
-    let refuse = |why: &str| Err(ApiError::InvalidParameter("ref".to_owned(), why.to_owned()));
+    let refuse = |why: Message| Err(ApiError::InvalidParameter("ref".to_owned(), why.to_owned()));
     match (refs.next(), refs.next()) {
         (None, _) => Ok(None),
-        (Some(_), Some(_)) => refuse("is specified twice"),
+        (Some(_), Some(_)) => refuse(message!("field.given-twice", "is specified twice")),
         (Some((_, value)), None) => match decode(value, true).and_then(|value| value.parse().ok()) {
             Some(urn) => Ok(Some(urn)),
-            None => refuse(
-                "must be a resource reference: seca.compute/v1/tenants/TENANT/workspaces/WORKSPACE/instances/NAME",
-            ),
+            None => refuse(message!(
+                "field.urn-required",
+                "must be a resource reference: seca.compute/v1/tenants/TENANT/workspaces/WORKSPACE/instances/NAME"
+            )),
         },
     }
 }
@@ -80,22 +86,35 @@ pub(super) fn reference(query: &str) -> Result<Option<Urn>, ApiError> {
 pub(super) fn connection(query: &str) -> Result<Option<Connection>, ApiError> {
     let (mut to, mut port, mut protocol, mut inbound) = (None, None, None, false);
     for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
-        let refuse = |why: &str| ApiError::InvalidParameter(name.to_owned(), why.to_owned());
-        let value = decode(value, true).ok_or_else(|| refuse("is not valid percent-encoded UTF-8"))?;
+        let refuse = |why: Message| ApiError::InvalidParameter(name.to_owned(), why.to_owned());
+        let value = decode(value, true).ok_or_else(|| {
+            refuse(message!("field.invalid-encoding", "is not valid percent-encoded UTF-8"))
+        })?;
         match name {
             "to" if value.len() > rempart_api::abridge::MAX_ECHO_BYTES => {
-                return Err(refuse("is too long for a name or an address"));
+                return Err(refuse(message!(
+                    "request.name-too-long",
+                    "is too long for a name or an address"
+                )));
             }
             "to" if !value.is_empty() => to = Some(value.into_owned()),
-            "inbound" => inbound = value.parse().map_err(|_| refuse("must be true or false"))?,
+            "inbound" => {
+                inbound = value
+                    .parse()
+                    .map_err(|_| refuse(message!("request.must-be-boolean", "must be true or false")))?
+            }
             "port" => {
                 let number = value.parse::<u16>().ok().filter(|port| *port > 0);
-                port = Some(number.ok_or_else(|| refuse("must be an integer from 1 to 65535"))?);
+                port = Some(number.ok_or_else(|| {
+                    refuse(message!("field.port-range", "must be an integer from 1 to 65535"))
+                })?);
             }
             "protocol" => {
                 let known = [("tcp", Protocol::Tcp), ("udp", Protocol::Udp), ("icmp", Protocol::Icmp)];
                 let found = known.into_iter().find(|(word, _)| *word == value);
-                protocol = Some(found.ok_or_else(|| refuse("must be tcp, udp or icmp"))?.1);
+                protocol = Some(
+                    found.ok_or_else(|| refuse(message!("field.protocol", "must be tcp, udp or icmp")))?.1,
+                );
             }
             _ => {}
         }
@@ -135,7 +154,7 @@ mod tests {
         headers.insert(header::ACCEPT, accept.parse().unwrap());
         page(query, &headers).map_err(|failure| match failure {
             ApiError::InvalidParameter(name, why) => format!("{name}: {why}"),
-            ApiError::BadRequest(why) => why,
+            ApiError::BadRequest(why) => why.into(),
             _ => "another failure".to_owned(),
         })
     }

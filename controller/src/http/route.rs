@@ -11,8 +11,7 @@ use rempart_api::migration::DrainFallback;
 use rempart_api::storage::Unlock;
 use rempart_api::workflow::{self, Mode, Workflow};
 use rempart_api::{ErrorCode, Kind, Provider, Reference, Scope, Urn, Verbs, standing};
-use rempart_model::{HostAction, PowerAction, SHARED_TENANT, canonical_tenant};
-
+use rempart_model::{HostAction, Message, PowerAction, SHARED_TENANT, canonical_tenant, message};
 use uuid::Uuid;
 
 use super::problem::ApiError;
@@ -145,8 +144,10 @@ impl SubPath {
     }
 }
 
-const NO_ROUTE: &str =
-    "no such path; see the region document for the providers, and SECA for their collections";
+const NO_ROUTE: Message = message!(
+    "request.unknown-path",
+    "no such path; see the region document for the providers, and SECA for their collections"
+);
 
 /// Returns the error for an unknown path.
 pub(super) fn no_route() -> ApiError {

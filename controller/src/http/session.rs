@@ -17,7 +17,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 use rempart_api::session::{Session, SessionClient, SessionSpec, SignIn, SignInIssuer, SignInLink};
 use rempart_api::{Kind, ProblemSource, ProblemType, Timestamp, Urn};
-use rempart_model::{ClusterVersion, NewSession, RefusalClass, SessionCommand, TokenUse};
+use rempart_model::{ClusterVersion, NewSession, RefusalClass, SessionCommand, TokenUse, message};
 use uuid::Uuid;
 
 use super::cluster::method_not_allowed;
@@ -130,7 +130,7 @@ async fn sign_in(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpReque
         let bytes = read(&head.headers, body).await?;
         let SignIn { link } = serde_json::from_slice(&bytes).map_err(|error| {
             let at = ProblemSource { pointer: "/link".to_owned(), parameter: String::new() };
-            ApiError::Malformed(vec![at], format!("the body must be {{\"link\": \"...\"}}: {error}"))
+            ApiError::Malformed(vec![at], format!("the body must be {{\"link\": \"...\"}}: {error}").into())
         })?;
         // Prevents login CSRF: another site could sign the user in to the attacker's account.
         check_same_origin(&head.headers, false)?;
@@ -144,7 +144,11 @@ async fn sign_in(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpReque
                 Ok(([cookie], uncached(view)).into_response())
             }
             Err(ApiError::Service(ServiceError::Refused(refusal))) => {
-                let why = format!("this sign-in link is not valid: {} (`rempart web`)", refusal.detail);
+                let why = message!(
+                    "auth.link-rejected",
+                    "this sign-in link is not valid: {} (`rempart web`)",
+                    refusal.detail
+                );
                 Err(ApiError::Custom(StatusCode::CONFLICT, ProblemType::ResourceConflict, why))
             }
             Err(error) => Err(error),

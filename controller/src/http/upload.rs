@@ -18,7 +18,7 @@ use axum::response::{IntoResponse as _, Response};
 use futures::StreamExt as _;
 use rempart_api::storage::{BlobFormat, BlobSpec};
 use rempart_api::{Kind, ProblemType, Urn};
-use rempart_model::EncryptedUpload;
+use rempart_model::{EncryptedUpload, Message, message};
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
@@ -54,12 +54,15 @@ impl Uploads {
             SlotError::TenantLimit => ApiError::Custom(
                 StatusCode::TOO_MANY_REQUESTS,
                 ProblemType::InvalidRequest,
-                format!("tenant {tenant} has reached its limit of concurrent uploads on this controller; retry when one has finished"),
+                message!(
+                    "upload.tenant-limit",
+                    "tenant {tenant} has reached its limit of concurrent uploads on this controller; retry when one has finished"
+                ),
             ),
             SlotError::GlobalLimit => ApiError::Custom(
                 StatusCode::SERVICE_UNAVAILABLE,
                 ProblemType::InternalServerError,
-                "this controller has reached its limit of concurrent uploads; retry in a few seconds".to_owned(),
+                message!("upload.controller-limit", "this controller has reached its limit of concurrent uploads; retry in a few seconds"),
             ),
         })
     }
@@ -214,9 +217,11 @@ async fn by_digest(
     if settings.uploads.blobs.is_held_by_majority(&content).await {
         return Ok(content);
     }
-    let why = "this content is not held by a majority of controllers; upload it as application/octet-stream"
-        .to_owned();
-    Err(ApiError::Blob(BlobError::Refused { parameter: "sha256", why }))
+    let why = message!(
+        "upload.content-missing",
+        "this content is not held by a majority of controllers; upload it as application/octet-stream"
+    );
+    Err(ApiError::Blob(BlobError::Refused { parameter: "sha256", why: why.into() }))
 }
 
 /// The upload's properties, as declared in the query and headers.
@@ -230,7 +235,7 @@ struct DeclaredUpload {
 impl DeclaredUpload {
     fn parse(query: &str, headers: &HeaderMap) -> Result<DeclaredUpload, ApiError> {
         let bad =
-            |parameter: &str, why: &str| ApiError::InvalidParameter(parameter.to_owned(), why.to_owned());
+            |parameter: &str, why: Message| ApiError::InvalidParameter(parameter.to_owned(), why.to_owned());
         let (mut sha256, mut format, mut virtual_size_bytes) = (None, None, None);
         let mut encrypt = None;
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
@@ -238,40 +243,59 @@ impl DeclaredUpload {
             match name {
                 "sha256" => sha256 = Some(value),
                 "format" => format = Some(value),
-                "encrypt" => encrypt = Some(value.parse().map_err(|_| bad(name, "must be true or false"))?),
+                "encrypt" => {
+                    encrypt = Some(value.parse().map_err(|_| {
+                        bad(name, message!("request.must-be-boolean", "must be true or false"))
+                    })?)
+                }
                 "virtualSizeBytes" => {
                     // Clients copy 0 from an empty image. The check of the content then names the file's problem.
-                    virtual_size_bytes =
-                        Some(value.parse::<u64>().map_err(|_| bad(name, "must be a number of bytes"))?);
+                    virtual_size_bytes = Some(value.parse::<u64>().map_err(|_| {
+                        bad(name, message!("upload.invalid-size", "must be a number of bytes"))
+                    })?);
                 }
                 other => {
                     return Err(bad(
                         &other.chars().take(64).collect::<String>(),
-                        "is not supported; use encrypt, format, sha256 or virtualSizeBytes",
+                        message!(
+                            "upload.unknown-parameter",
+                            "is not supported; use encrypt, format, sha256 or virtualSizeBytes"
+                        ),
                     ));
                 }
             }
         }
         // Refused as invalid content, not as a bad query: the parameter describes the data.
-        let refused = |why: String| ApiError::Blob(BlobError::Refused { parameter: "format", why });
+        let refused =
+            |why: Message| ApiError::Blob(BlobError::Refused { parameter: "format", why: why.into() });
         let format = match format {
             Some("raw") => BlobFormat::Raw,
             Some("qcow2") => BlobFormat::Qcow2,
             Some(other) => {
                 let other: String = other.chars().take(32).collect();
-                return Err(refused(format!(
+                return Err(refused(message!(
+                    "upload.unsupported-format",
                     "format {other:?} is not supported; convert the image to raw or qcow2 (qemu-img convert -O qcow2)"
                 )));
             }
             None => {
-                return Err(bad("format", "is required: raw or qcow2; the format is never auto-detected"));
+                return Err(bad(
+                    "format",
+                    message!(
+                        "upload.format-required",
+                        "is required: raw or qcow2; the format is never auto-detected"
+                    ),
+                ));
             }
         };
         let name = sha256.and_then(|sha256| BlobName::new(sha256, format));
         let name = name.ok_or_else(|| {
             bad(
                 "sha256",
-                "is required: the file's SHA-256 as 64 lower-case hexadecimal digits (sha256sum FILE)",
+                message!(
+                    "upload.digest-required",
+                    "is required: the file's SHA-256 as 64 lower-case hexadecimal digits (sha256sum FILE)"
+                ),
             )
         })?;
         let length = headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok());
@@ -285,7 +309,8 @@ impl DeclaredUpload {
 }
 
 fn too_slow(window: Duration, least_bytes: u64) -> ApiError {
-    let why = format!(
+    let why = message!(
+        "upload.too-slow",
         "the upload timed out: it must transfer at least {least_bytes} bytes every {} s; nothing was stored, retry over a \
          faster connection",
         window.as_secs_f32()
@@ -304,37 +329,51 @@ fn header_text(headers: &HeaderMap, name: header::HeaderName) -> &str {
 }
 
 /// Maps an error to status, problem type, message and offending parameter. Internal details stay in the log.
-pub(super) fn problem(error: &BlobError) -> (StatusCode, ProblemType, String, Option<&'static str>) {
+pub(super) fn problem(error: &BlobError) -> (StatusCode, ProblemType, Message, Option<&'static str>) {
     let invalid = ProblemType::InvalidRequest;
     let internal = ProblemType::InternalServerError;
     match error {
         // Independent of the status table: no SECA client uploads data, and all other clients expect 422.
-        BlobError::Refused { parameter, why } => {
-            (StatusCode::UNPROCESSABLE_ENTITY, ProblemType::ValidationError, why.clone(), Some(parameter))
-        }
+        BlobError::Refused { parameter, why } => (
+            StatusCode::UNPROCESSABLE_ENTITY,
+            ProblemType::ValidationError,
+            why.as_str().into(),
+            Some(parameter),
+        ),
         BlobError::TooLarge { limit_bytes } => {
-            let why = format!(
+            let why = message!(
+                "upload.too-large",
                 "this volume holds at most {limit_bytes} bytes; increase its size, or upload a smaller image"
             );
             (StatusCode::PAYLOAD_TOO_LARGE, invalid, why, None)
         }
         BlobError::CutShort => {
-            let why = "the body is truncated; nothing was stored, retry the upload".to_owned();
+            let why =
+                message!("upload.truncated", "the body is truncated; nothing was stored, retry the upload");
             (StatusCode::BAD_REQUEST, invalid, why, None)
         }
         BlobError::Full { .. } => {
-            let why = "the controllers do not have enough free space for this upload; an operator must free up space (see the \
-                controller's log for the location), or unused volumes and images must be deleted";
-            (StatusCode::INSUFFICIENT_STORAGE, internal, why.to_owned(), None)
+            let why = message!(
+                "upload.no-space",
+                "the controllers do not have enough free space for this upload; an operator must free up space (see the \
+                controller's log for the location), or unused volumes and images must be deleted"
+            );
+            (StatusCode::INSUFFICIENT_STORAGE, internal, why, None)
         }
         BlobError::NoMajority { .. } => {
-            let why = "the data is valid and stored on this controller, but could not be replicated to enough controllers; \
-                retry the upload later";
-            (StatusCode::SERVICE_UNAVAILABLE, internal, why.to_owned(), None)
+            let why = message!(
+                "upload.replication-failed",
+                "the data is valid and stored on this controller, but could not be replicated to enough controllers; \
+                retry the upload later"
+            );
+            (StatusCode::SERVICE_UNAVAILABLE, internal, why, None)
         }
         BlobError::Io { .. } => {
-            let why = "internal error; report the x-request-id of this response to the operator";
-            (StatusCode::INTERNAL_SERVER_ERROR, internal, why.to_owned(), None)
+            let why = message!(
+                "request.internal-error",
+                "internal error; report the x-request-id of this response to the operator"
+            );
+            (StatusCode::INTERNAL_SERVER_ERROR, internal, why, None)
         }
     }
 }

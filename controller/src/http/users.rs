@@ -17,7 +17,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, post};
 use rempart_api::user::{ChangeCredentials, Confirmed, CredentialsResult, SUBJECT_PREFIX};
 use rempart_api::{Kind, ProblemType, Urn};
-use rempart_model::{Object, UserCommand, UserEvent};
+use rempart_model::{Message, Object, UserCommand, UserEvent, message};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -35,7 +35,7 @@ pub(super) fn credentials() -> MethodRouter<Arc<HttpSettings>> {
     post(change_credentials).fallback(|request| method_not_allowed(request, "POST"))
 }
 
-pub(super) fn forbidden(why: impl Into<String>) -> ApiError {
+pub(super) fn forbidden(why: impl Into<Message>) -> ApiError {
     ApiError::Custom(StatusCode::FORBIDDEN, ProblemType::Forbidden, why.into())
 }
 
@@ -43,11 +43,14 @@ pub(super) async fn read_json<T: DeserializeOwned>(headers: &HeaderMap, body: Bo
     let bytes = read(headers, body).await?;
     // The parser's message could repeat a secret.
     serde_json::from_slice(&bytes)
-        .map_err(|_| ApiError::BadRequest("the body does not match its schema in /openapi.json".to_owned()))
+        .map_err(|_| ApiError::BadRequest("the body does not match its schema in /openapi.json".into()))
 }
 
 fn relying_party(settings: &HttpSettings) -> Result<&RelyingParty, ApiError> {
-    let why = "passkeys need a host name with a trusted certificate; an operator must set the controllers' public-url to an https:// URL with one";
+    let why = message!(
+        "passkey.unavailable",
+        "passkeys need a host name with a trusted certificate; an operator must set the controllers' public-url to an https:// URL with one"
+    );
     settings
         .relying_party
         .as_ref()
@@ -130,7 +133,7 @@ async fn change_credentials(
         let account = confirmation::verify(settings, &context, &caller, confirmation).await?;
         let (event, recovery_codes) = match change {
             ChangeCredentials::RemovePasskey { id } if id.len() > 2048 => {
-                return Err(ApiError::BadRequest("the id is too long".to_owned()));
+                return Err(ApiError::BadRequest("the id is too long".into()));
             }
             ChangeCredentials::RemovePasskey { id } => (UserEvent::RemovePasskey(id), Vec::new()),
             ChangeCredentials::ReplaceRecoveryCodes => {

@@ -121,10 +121,8 @@ async fn serve_asset(
             ([(header::CACHE_CONTROL, "public, max-age=31536000, immutable")], file).into_response()
         }
         // After an upgrade, an open page requests assets of the previous release.
-        None => {
-            ApiError::NoRoute("this file does not exist, or no longer exists; reload the page".to_owned())
-                .into_response(request.uri().path(), StatusTable::Spec)
-        }
+        None => ApiError::NoRoute("this file does not exist, or no longer exists; reload the page".into())
+            .into_response(request.uri().path(), StatusTable::Spec),
     }
 }
 

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodRouter, post};
 use rempart_api::workflow::{Batch, BatchWrite, MAX_WRITES, Mode, Plan, Workflow};
 use rempart_api::{Kind, ProblemSource, Urn, json};
-use rempart_model::read_shape;
+use rempart_model::{Message, message, read_shape};
 use serde_json::{Value, json};
 
 use super::body::{self, MAX_LABELS};
@@ -53,7 +53,7 @@ pub(super) async fn read_request(
     let mode = mode(head.uri.query().unwrap_or_default())?;
     if head.headers.contains_key(header::IF_UNMODIFIED_SINCE) {
         return Err(ApiError::BadRequest(
-            "a workflow takes no if-unmodified-since; pass the id of its dry run as ?plan=".to_owned(),
+            "a workflow takes no if-unmodified-since; pass the id of its dry run as ?plan=".into(),
         ));
     }
     let has_body =
@@ -64,7 +64,9 @@ pub(super) async fn read_request(
 }
 
 fn read_json(bytes: &[u8]) -> Result<Value, ApiError> {
-    json::read(bytes).map_err(|error| ApiError::BadRequest(format!("the body is not valid JSON: {error}")))
+    json::read(bytes).map_err(|error| {
+        ApiError::BadRequest(message!("request.body-not-json", "the body is not valid JSON: {error}"))
+    })
 }
 
 /// Parses the query. Unlike elsewhere, an unknown parameter is refused: a misspelt `dryRun` would carry the request out.
@@ -72,16 +74,19 @@ fn mode(query: &str) -> Result<Mode, ApiError> {
     let mut mode = Mode::Run;
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        let refuse = |why: &str| ApiError::InvalidParameter(name.chars().take(64).collect(), why.to_owned());
+        let refuse =
+            |why: Message| ApiError::InvalidParameter(name.chars().take(64).collect(), why.to_owned());
         mode = match (name, &*query::decode(value, true).unwrap_or_default()) {
             ("dryRun", "false") => mode,
             ("dryRun" | "plan", _) if mode != Mode::Run => {
-                return Err(refuse("give dryRun or plan only once"));
+                return Err(refuse("give dryRun or plan only once".into()));
             }
             ("dryRun", "true") => Mode::DryRun,
-            ("dryRun", _) => return Err(refuse("must be true or false")),
+            ("dryRun", _) => {
+                return Err(refuse(message!("request.must-be-boolean", "must be true or false")));
+            }
             ("plan", id) => Mode::Confirmed(id.to_owned()),
-            _ => return Err(refuse("is unknown; the parameters are dryRun and plan")),
+            _ => return Err(refuse("is unknown; the parameters are dryRun and plan".into())),
         };
     }
     Ok(mode)
@@ -106,9 +111,9 @@ async fn answer_batch(Shared(settings): Shared<Arc<HttpSettings>>, request: Http
             read_shape("", &read_json(&read(&head.headers, body).await?)?).map_err(body::malformed)?;
         if !(1..=MAX_WRITES).contains(&batch.writes.len()) {
             let count = batch.writes.len();
-            return Err(ApiError::BadRequest(format!(
-                "a batch must have 1 to {MAX_WRITES} writes; got {count}"
-            )));
+            return Err(ApiError::BadRequest(
+                format!("a batch must have 1 to {MAX_WRITES} writes; got {count}").into(),
+            ));
         }
         let region = settings.service.region();
         let mut warnings = HeaderMap::new();
@@ -142,7 +147,7 @@ fn parse_write(
     let is_resource =
         |route: &Route| matches!(route.target, RouteTarget::Item(_) | RouteTarget::OperatorManaged(_));
     let route = Route::parse(&write.path).filter(is_resource);
-    let route = route.ok_or_else(|| ApiError::BadRequest("its path is not that of a resource".to_owned()))?;
+    let route = route.ok_or_else(|| ApiError::BadRequest("its path is not that of a resource".into()))?;
     if route.is_operators() && !caller.operates {
         return Err(ApiError::Service(ServiceError::Forbidden));
     }
@@ -153,7 +158,7 @@ fn parse_write(
     match (&write.body, write.delete) {
         _ if write.create_only && (write.delete || write.if_unmodified_since.is_some()) => {
             return Err(ApiError::BadRequest(
-                "createOnly cannot be combined with delete or ifUnmodifiedSince".to_owned(),
+                "createOnly cannot be combined with delete or ifUnmodifiedSince".into(),
             ));
         }
         (Some(json), false) => {
@@ -164,7 +169,7 @@ fn parse_write(
             }
         }
         (None, true) => {}
-        _ => return Err(ApiError::BadRequest("it needs either a body or delete".to_owned())),
+        _ => return Err(ApiError::BadRequest("it needs either a body or delete".into())),
     }
     call.set_version(write.if_unmodified_since);
     Ok(if write.create_only { call.create_only() } else { call })
@@ -172,7 +177,7 @@ fn parse_write(
 
 /// Names the write that an error is about.
 fn in_write(error: ApiError, position: usize) -> ApiError {
-    let about = |why: String| format!("write {}: {why}", position + 1);
+    let about = |why: Message| message!(_, "write {}: {why}", position + 1);
     let within = |sources: Vec<ProblemSource>| {
         let moved = |source: ProblemSource| ProblemSource {
             pointer: format!("/writes/{position}/body{}", source.pointer),
@@ -187,7 +192,7 @@ fn in_write(error: ApiError, position: usize) -> ApiError {
             ApiError::Malformed(vec![source], about(why))
         }
         ApiError::MethodNotAllowed(_) => {
-            in_write(ApiError::BadRequest("its resource cannot be changed this way".to_owned()), position)
+            in_write(ApiError::BadRequest("its resource cannot be changed this way".into()), position)
         }
         ApiError::Malformed(sources, why) => ApiError::Malformed(within(sources), about(why)),
         ApiError::Invalid(sources, why) => ApiError::Invalid(within(sources), about(why)),

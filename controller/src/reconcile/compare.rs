@@ -78,7 +78,7 @@ async fn propose(node: &Node, replica: &Replica, agreed: Option<AgreedDigest>) -
     let command = Command::Digest(DigestCommand { agreed });
     propose_as_system(node, command).await.map_err(|error| error.to_string())?.as_ref().as_ref().map_err(
         // Not expected: the preconditions were checked.
-        |refusal| refusal.detail.clone(),
+        |refusal| refusal.detail.to_string(),
     )?;
     // Only the leader proposes them, so the newest is this one.
     let recorded =

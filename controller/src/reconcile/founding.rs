@@ -60,7 +60,7 @@ async fn found_cluster(
         };
         // One entry for all of it: a cluster is never half founded.
         if let Err(refusal) = &*propose_as_system(node, Command::Found(command)).await.map_err(unavailable)? {
-            tracing::error!(detail = refusal.detail, "cluster initialisation refused");
+            tracing::error!(detail = refusal.detail.as_str(), "cluster initialisation refused");
         }
     }
     Ok(())

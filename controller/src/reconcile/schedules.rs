@@ -40,7 +40,7 @@ pub(super) async fn run(node: &Node, replica: &Replica) {
             match propose_as_system(node, command).await.as_deref() {
                 Ok(Ok(_)) => {}
                 Ok(Err(refusal)) => {
-                    tracing::warn!(%urn, why = refusal.detail, "scheduled action refused")
+                    tracing::warn!(%urn, why = refusal.detail.as_str(), "scheduled action refused")
                 }
                 Err(error) => tracing::warn!(%urn, %error, "scheduled action postponed"),
             }

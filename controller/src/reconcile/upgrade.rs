@@ -37,7 +37,7 @@ pub(super) async fn run(node: &Node, replica: &Replica, fetch_reports: &FetchRep
                         continue;
                     }
                     Ok(Err(refusal)) => {
-                        tracing::error!(detail = refusal.detail, "cluster version upgrade refused")
+                        tracing::error!(detail = refusal.detail.as_str(), "cluster version upgrade refused")
                     }
                     Err(error) => tracing::warn!(%error, "failed to raise the cluster version; retrying"),
                 }

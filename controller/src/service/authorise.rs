@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use rempart_api::{Kind, Urn, Verbs};
 use rempart_model::{
-    MemberEvent, Refusal, RefusalClass, SHARED_TENANT, State, VerbSet, Visibility, is_shared,
+    MemberEvent, Refusal, RefusalClass, SHARED_TENANT, State, VerbSet, Visibility, is_shared, message,
 };
 use serde::{Deserialize, Serialize};
 
@@ -105,7 +105,10 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
     if (call.is_write() || call.is_planned()) && state.is_suspended(tenant) {
         return Err(ServiceError::Refused(Refusal::new(
             RefusalClass::Forbidden,
-            format!("tenant {tenant} is suspended: it is read-only until the operator lifts the suspension"),
+            message!(
+                "request.tenant-suspended",
+                "tenant {tenant} is suspended: it is read-only until the operator lifts the suspension"
+            ),
         )));
     }
     Ok(operator)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rempart_api::inference::PrivateKey;
 use rempart_api::workflow::Workflow;
-use rempart_model::{FieldError, NO_AUTHORITY, Object, PutCommand, Refusal, Spec, State};
+use rempart_model::{FieldError, Message, NO_AUTHORITY, Object, PutCommand, Refusal, Spec, State};
 
 use super::Service;
 use crate::replica::now;
@@ -68,14 +68,13 @@ impl Service {
     pub(super) fn warn_of_missing_authority<'a>(
         &self,
         mut specs: impl Iterator<Item = &'a Spec>,
-    ) -> Option<String> {
+    ) -> Option<Message> {
         let is_automatic = |spec: &Spec| match spec {
             Spec::Certificate(spec) => spec.domains.is_some(),
             Spec::ModelEndpoint(spec) => spec.domains.is_some(),
             _ => false,
         };
-        (!self.inner.settings.has_certificate_authority && specs.any(is_automatic))
-            .then(|| NO_AUTHORITY.to_owned())
+        (!self.inner.settings.has_certificate_authority && specs.any(is_automatic)).then_some(NO_AUTHORITY)
     }
 
     /// Refuses a certificate and key that could not be served. The request may give either of them alone.
@@ -136,6 +135,6 @@ fn check_authorities(prefix: &str, file: Option<&str>) -> Result<(), Refusal> {
     file.map_or(Ok(()), upload::check_authorities).map_err(|why| refusal(prefix, "tlsCaCertificate", why))
 }
 
-fn refusal(prefix: &str, field: &str, why: &str) -> Refusal {
+fn refusal(prefix: &str, field: &str, why: Message) -> Refusal {
     Refusal::invalid(vec![FieldError::new(format!("{prefix}/{field}"), why)])
 }

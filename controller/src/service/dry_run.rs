@@ -1,11 +1,10 @@
 //! Dry runs: a sequence of writes on a throw-away copy of the State, validated like real writes but never visible.
 
 use rempart_api::Urn;
-use rempart_model::State;
+use rempart_model::{Message, State};
 
-use super::authorise;
 use super::call::{Call, Request};
-use super::{Caller, Service, ServiceError};
+use super::{Caller, Service, ServiceError, authorise};
 use crate::replica::mint;
 
 /// A copy of the State with the dry run's writes applied.
@@ -60,7 +59,7 @@ impl DryRun {
     }
 
     /// Returns the warnings about the accepted writes as a whole.
-    pub fn warnings(&self, caller: &Caller) -> Vec<String> {
+    pub fn warnings(&self, caller: &Caller) -> Vec<Message> {
         let mut warnings = self.state.balancer_warnings(&self.before, self.written.iter(), &caller.subject);
         let specs = self.written.iter().filter_map(|urn| Some(&self.state.get(urn)?.spec));
         warnings.extend(self.service.warn_of_missing_authority(specs));

@@ -110,7 +110,7 @@ fn placement(state: &State, object: &Object, verdicts: &VerdictCache) -> Placeme
             _ => None,
         },
         created_at: object.created_at,
-        message: explain(state, object, verdicts).map(|why| why.operator),
+        message: explain(state, object, verdicts).map(|why| why.operator.into()),
     }
 }
 

@@ -86,13 +86,16 @@ impl Service {
         if matches!(mode, Mode::Confirmed(id) if *id != plan.id) {
             return Err(Refusal::plan_changed().into());
         }
-        (plan.changes, plan.warnings) = (planned.changes, planned.warnings);
+        plan.changes = planned.changes;
         let puts = planned.batch.iter().flat_map(|batch| &batch.steps).filter_map(|step| match step {
             BatchStep::Put(put) | BatchStep::Create { put, .. } => Some(put),
             _ => None,
         });
         puts.clone().try_for_each(|put| self.require_authority(state, put))?;
-        plan.warnings.extend(self.warn_of_missing_authority(puts.map(|put| &put.spec)));
+        let warnings =
+            planned.warnings.into_iter().chain(self.warn_of_missing_authority(puts.map(|put| &put.spec)));
+        (plan.warnings, plan.warning_ids) =
+            warnings.map(|warning| (warning.to_string(), warning.id())).unzip();
         Ok((plan, planned.batch.map(|batch| Command::Batch(Box::new(batch)))))
     }
 

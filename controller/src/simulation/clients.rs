@@ -133,7 +133,7 @@ async fn propose(node: &Node, command: Command) -> Reply {
     match propose_as_system(node, command).await {
         Ok(outcome) => match &*outcome {
             Ok(_) => Reply::Done(None),
-            Err(refusal) => Reply::Refused(refusal.detail.clone()),
+            Err(refusal) => Reply::Refused(refusal.detail.to_string()),
         },
         Err(ProposeError::Unknown) => Reply::OutcomeUnknown,
         Err(_) => Reply::NotLeader,

@@ -220,7 +220,18 @@ async fn api_errors_are_translated(fixture: &Fixture) {
     fixture.go("/t/acme/w/w/backups").await;
     browser.click("Créer une sauvegarde").await;
     browser.fill("Volume", "absent").await;
+    // A later release may word the refusal differently, so the translation must come from its id.
+    let reword = "const send = window.fetch;
+        window.fetch = async (...request) => {
+            const response = await send(...request);
+            if (response.ok || request[1].method !== 'PUT') return response;
+            Object.assign(window, { fetch: send, reworded: true });
+            return new Response((await response.text()).replace('does not exist', 'is nowhere to be found'), response);
+        };
+        return true";
+    browser.wait_until("the rewording is set up", reword).await;
     browser.click("Sauvegarder").await;
+    browser.wait_until("the reworded refusal", "return window.reworded === true").await;
     browser.sees("olume absent n’existe pas").await;
 }
 

@@ -107,7 +107,7 @@ impl ExpectedError {
         };
         let pointers = refusal.sources.into_iter().map(|source| source.pointer).collect();
         ExpectedError {
-            detail: Some(refusal.detail),
+            detail: Some(refusal.detail.into()),
             pointers: Some(pointers),
             ..ExpectedError::new(status, soft, class)
         }

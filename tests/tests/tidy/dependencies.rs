@@ -36,7 +36,8 @@ const CRATES: &[(&str, &[&str])] = &[
     ),
     // Our replacement for a third-party crate: `controller/no-histograms`.
     ("base2histogram", &[]),
-    ("rempart-model", &["rempart-api"]),
+    ("rempart-message-macro", &[]),
+    ("rempart-model", &["rempart-api", "rempart-message-macro"]),
     (
         "rempart-controller",
         &[

@@ -64,7 +64,9 @@ format!("{} uses {name}, which is above it in the order {}", module[0], LAYERS.j
         };
         for path in rust::paths(code) {
             let supers = path.segments.iter().take_while(|segment| *segment == "super").count();
-            let is_from_root = path.first() == "crate" || supers == module.len();
+            // An exported macro can name its own items only by their public paths.
+            let is_from_root =
+                path.first() == "crate" && !code[..path.offset].ends_with('$') || supers == module.len();
             if is_from_root && path.segments.get(supers.max(1)).is_some_and(|target| layer_of(target) > layer)
             {
                 report(path.offset, &path.segments.join("::"));

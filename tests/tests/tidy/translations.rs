@@ -1,5 +1,6 @@
-//! Checks the message catalogues in `web/src/messages`: each user-facing API message has an id, each id has an English template and a
-//! French translation, and each English template still occurs in the sources.
+//! Checks the message catalogues in `web/src/messages`: each user-facing API message has an id, and each id has a French translation.
+//!
+//! `message!` gives an id its English template. A text that travels without an id has its template in `en/`, which must match the source.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -156,6 +157,34 @@ fn messages(file: &SourceFile) -> impl Iterator<Item = (usize, String)> {
     })
 }
 
+/// Returns the ids and templates in the calls of `message!`, and reports an id that has two templates.
+fn declared_messages(tree: &SourceTree, findings: &mut Vec<Finding>) -> BTreeMap<String, CatalogueEntry> {
+    let mut declared = BTreeMap::<String, CatalogueEntry>::new();
+    for file in tree.below("controller/").filter(|file| file.is_rust() && !file.is_test()) {
+        for pair in rust::string_literals(&file.text).windows(2) {
+            let [(at, id), (_, template)] = pair else { continue };
+            if !file.text[..*at].trim_end().ends_with("message!(") {
+                continue;
+            }
+            let entry = CatalogueEntry {
+                id: id.clone(),
+                text: without_names(template.trim()),
+                location: file.line(*at),
+            };
+            if let Some(other) = declared.get(id).filter(|other| other.text != entry.text) {
+                findings.push(Finding::new(
+                    entry.location.clone(),
+                    format!("gives the id {id:?} another template than {}", other.location),
+                    "an id has one translation",
+                    "use the same template, or another id",
+                ));
+            }
+            declared.insert(id.clone(), entry);
+        }
+    }
+    declared
+}
+
 /// Returns the argument indices that a translation uses, as in `{0}`, `{1!}` or `{2?host:hosts}`.
 fn arguments(translation: &str) -> impl Iterator<Item = usize> {
     translation.split('{').skip(1).filter_map(|rest| rest.get(..1)?.parse().ok())
@@ -212,8 +241,12 @@ pub(crate) fn rule(tree: &SourceTree) -> Vec<Finding> {
 
 fn check_messages(tree: &SourceTree, exceptions: Exceptions) -> Vec<Finding> {
     let mut needed = Vec::new();
-    let english = catalogue(tree, ENGLISH);
-    let mut findings = compare_catalogues(&english, &catalogue(tree, FRENCH));
+    let (mut english, mut findings) = (catalogue(tree, ENGLISH), Vec::new());
+    let declared = declared_messages(tree, &mut findings);
+    // Such an entry keeps an earlier wording, which stored texts or other programs still have.
+    let earlier: Vec<_> = english.extract_if(.., |entry| declared.contains_key(&entry.id)).collect();
+    english.extend(declared.into_values());
+    findings.extend(compare_catalogues(&english, &catalogue(tree, FRENCH)));
     let templates: BTreeMap<&str, &CatalogueEntry> =
         english.iter().map(|entry| (without_subject(&entry.text), entry)).collect();
     for file in tree.rust().filter(|file| !file.is_test()) {
@@ -222,7 +255,10 @@ fn check_messages(tree: &SourceTree, exceptions: Exceptions) -> Vec<Finding> {
         }
         for (at, text) in messages(file) {
             let text = without_subject(&without_names(text.trim())).to_owned();
-            if !is_sentence(&text) || templates.contains_key(text.as_str()) {
+            if !is_sentence(&text)
+                || templates.contains_key(text.as_str())
+                || earlier.iter().any(|entry| entry.text == text)
+            {
                 continue;
             }
             if let Some((prefix, _)) = exceptions.iter().find(|(prefix, _)| file.path.starts_with(prefix)) {
@@ -233,7 +269,7 @@ fn check_messages(tree: &SourceTree, exceptions: Exceptions) -> Vec<Finding> {
                     format!("has the message {text:?}, which is not in the web console's catalogue"),
                     "the web console shows a message entirely in English if any part of it has no translation",
                     format!(
-                        "add it to {ENGLISH}, and its translation to {FRENCH} under the same id; if the web console never shows \
+                        "give it an id with message!, or in {ENGLISH}, and add its translation to {FRENCH}; if the web console never shows \
                          it, list the file in UNTRANSLATED in tests/tests/tidy/translations.rs"
                     ),
                 ));
@@ -243,12 +279,12 @@ fn check_messages(tree: &SourceTree, exceptions: Exceptions) -> Vec<Finding> {
     findings.extend(stale("UNTRANSLATED", exceptions, &needed));
     let sources = tree.rust().filter(|file| SOURCES.iter().any(|source| file.path.starts_with(source)));
     let literals: Vec<String> = sources.flat_map(messages).map(|(_, text)| without_names(&text)).collect();
-    for (text, entry) in templates {
+    for (text, entry) in templates.into_iter().filter(|(_, entry)| entry.location.starts_with(ENGLISH)) {
         if !literals.iter().any(|literal| literal.contains(text)) {
             findings.push(Finding::new(
                 entry.location.clone(),
                 format!("has the template {text:?} for {:?}, which no source contains", entry.id),
-                "the web console recognises a message by its English template, so a reworded message is not translated",
+                "the web console recognises a text without an id by its template, so a reworded message is not translated",
                 "update the template to match the source, or remove the id from both languages",
             ));
         }
@@ -270,6 +306,12 @@ fn mismatches_between_sources_and_catalogues_are_found() {
     let english = "{\n  \"in-use\": \"{} is used by {:?}\"\n}";
     let french = "{\n  \"in-use\": \"{0} est utilisé par {1}\"\n}";
     check(source, english, french, 0);
+    let reworded = "message!(\"in-use\", \"{urn} is taken by {user:?}\")";
+    check(reworded, "{}", french, 0);
+    check(reworded, english, french, 0);
+    check(reworded, "{}", "{}", 1);
+    check("message!(\"in-use\", \"{urn} is taken\")", "{}", french, 1);
+    check(&format!("message!(\"in-use\", \"{{a}}/{{b}}\") {reworded}"), "{}", french, 1);
     check("format!(\"{urn} is taken by {user:?}\")", english, french, 2);
     check("f(\"is-used\")", "{}", "{}", 0);
     check(source, english, "{}", 1);

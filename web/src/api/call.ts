@@ -32,6 +32,7 @@ export async function problemOf({ status, statusText }: Pick<Response, "status" 
   const { message, fieldErrors } = await localiseProblem(
     withoutOwnRef(body.detail, body.instance),
     (body.sources ?? []).map((source) => source.pointer),
+    body.detailId,
   );
   return new Problem(status, message, fieldErrors, body.code);
 }

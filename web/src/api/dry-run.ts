@@ -1,7 +1,7 @@
 // Dry runs, which check permissions, and find unknown fields and warnings, before anything is written.
 
 import { useEffect, useState } from "preact/hooks";
-import { localiseMessage } from "../messages";
+import { localiseMessage, rememberWarnings } from "../messages";
 import { t } from "../locales";
 import { Problem, call, problemOf, type Request } from "./call";
 import { apiPath } from "./path";
@@ -9,7 +9,7 @@ import type { DryRunAnswer, Verdict, ResourceWrite } from "./resource";
 import { useTick } from "./tick";
 
 const report = (about: "rights" | "writes", body: unknown) =>
-  call<DryRunAnswer>({ method: "POST", path: `/providers/rempart.dry-run/v1/${about}`, body });
+  call<DryRunAnswer>({ method: "POST", path: `/providers/rempart.dry-run/v1/${about}`, body }).then(rememberWarnings);
 
 const dryRun = async (about: "rights" | "writes", body: unknown) => (await report(about, body)).answers;
 

@@ -1,5 +1,6 @@
 // Server-side workflows, which change several resources completely or not at all.
 
+import { rememberWarnings } from "../messages";
 import { Problem, call, type Request } from "./call";
 import type * as api from "./resource";
 
@@ -25,10 +26,12 @@ export const batchRequest = (...writes: api.BatchWrite[]): Request => ({
 
 /** Returns the changes that a workflow would make. */
 export const planWorkflow = (request: Request, signal?: AbortSignal) =>
-  call<api.Plan>({ ...request, path: `${request.path}?dryRun=true` }, signal);
+  call<api.Plan>({ ...request, path: `${request.path}?dryRun=true` }, signal).then(rememberWarnings);
 
 /** Runs a workflow. With `confirmed`, the server refuses unless it would still make exactly those changes. */
 export const runWorkflow = (request: Request, confirmed?: api.Plan) =>
-  call<api.Plan>(confirmed ? { ...request, path: `${request.path}?plan=${encodeURIComponent(confirmed.id)}` } : request);
+  call<api.Plan>(confirmed ? { ...request, path: `${request.path}?plan=${encodeURIComponent(confirmed.id)}` } : request).then(
+    rememberWarnings,
+  );
 
 export const isPlanChanged = (error: unknown) => error instanceof Problem && error.code === "plan-changed";

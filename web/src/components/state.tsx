@@ -4,12 +4,12 @@ import { useEffect, useState } from "preact/hooks";
 import { get } from "../api/call";
 import { explainPath } from "../api/path";
 import { isProtected } from "../api/protection";
-import type { Instance, Resource, Standing, Status, Volume } from "../api/resource";
+import type { Instance, MessageId, Resource, Standing, Status, Volume } from "../api/resource";
 import { ApiMessage } from "../messages";
 import { t } from "../locales";
 import { ago } from "./format";
 
-type Any = Resource<unknown, Status>;
+type Any = Resource<unknown, Status & { messageId?: MessageId }>;
 export type Tone = "good" | "off" | "busy" | "bad";
 
 export function stateOf(view: Any): { label: string; tone: Tone } {
@@ -75,11 +75,13 @@ export function Explanation({ view }: { view: Any }) {
   return (
     <div class={`notice ${view.status?.state === "error" || step?.overdue ? "bad" : "busy"}`} role="status">
       <p>
-        <ApiMessage>{message ?? step?.waitsFor}</ApiMessage>
+        <ApiMessage id={message ? (standing?.message ? standing : view.status)?.messageId : step?.waitsForId}>
+          {message ?? step?.waitsFor}
+        </ApiMessage>
       </p>
       {step && (step.overdue || !message) && (
         <p>
-          <ApiMessage>{step.next}</ApiMessage>
+          <ApiMessage id={step.nextId}>{step.next}</ApiMessage>
         </p>
       )}
       {step && <small>{t.stepSummary(ago(step.since), t.actors[step.owner as keyof typeof t.actors] ?? step.owner)}</small>}

@@ -1,6 +1,7 @@
 // Shows API messages in the console's language. A message without a translation stays in English and is marked with `lang`.
 
 import { useEffect, useState } from "preact/hooks";
+import type { MessageArgument, MessageId } from "rempart-api";
 import { language, t } from "../locales";
 import { asSentence, forPeople } from "./present";
 import { translator, type Catalogue, type Translate } from "./translate";
@@ -14,15 +15,23 @@ async function load(): Promise<void> {
   if (!table || loaded.has(language)) return;
   const target = language;
   const [english, translated] = await Promise.all([import("./en"), table()]);
-  loaded.set(target, translator(english.messages, translated.messages));
+  loaded.set(target, translator(english.catalogues, translated.messages));
 }
 
 /** Messages that are shown in English because they have no translation. */
 const untranslated = new Set<string>();
 export const languageOf = (text: string | undefined) => (text && untranslated.has(text) ? "en" : undefined);
 
-function localise(text: string): string {
-  const translated = loaded.get(language)?.(text);
+/** The ids of the warnings that were received. Pages merge and compare warnings as plain texts. */
+const warningIds = new Map<string, MessageId | undefined>();
+
+export function rememberWarnings<Body extends { warnings?: string[]; warningIds?: MessageId[] }>(body: Body): Body {
+  body.warnings?.forEach((text, at) => warningIds.set(text, body.warningIds?.[at]));
+  return body;
+}
+
+function localise(text: string, id = warningIds.get(text)): string {
+  const translated = loaded.get(language)?.(text, id);
   const shown = asSentence(translated ?? text);
   if (translated === undefined && language !== "en") untranslated.add(shown);
   return shown;
@@ -50,6 +59,13 @@ export function parseFieldErrors(detail: string, pointers: readonly string[]): F
   return fieldErrors;
 }
 
+/** Returns the ids of the reasons in a list of field errors, in order. */
+function reasonIds(message: MessageArgument | undefined): (MessageId | undefined)[] {
+  if (typeof message !== "object") return [];
+  const { id, args = [] } = message;
+  return id === "field.invalid" ? [typeof args[1] === "object" ? args[1] : undefined] : args.flatMap(reasonIds);
+}
+
 /** Returns the form label of a field, or its dotted path if it has none: `cidr.ipv4` for `/spec/cidr/ipv4`. */
 function fieldLabel(pointer: string, labels: Record<string, string> | undefined): string {
   const names = pointer.replace(/^\/(spec\/)?/, "").split("/");
@@ -63,18 +79,21 @@ const capitalise = (text: string) => text.replace(/^\p{Ll}(?=[\p{L}’]* )/u, (f
 export async function localiseProblem(
   detail: string,
   pointers: readonly string[],
+  id?: MessageId,
 ): Promise<{ message: string; fieldErrors: FieldError[] }> {
   // Fall back to English if the translations cannot be loaded.
   await load().catch(() => {});
   const found = parseFieldErrors(detail, pointers);
   if (!found.length) {
-    const message = localise(detail);
+    const message = localise(detail, id);
     if (untranslated.has(message)) return { message, fieldErrors: [] };
     // Do not capitalise a message that starts with a resource name.
     return { message: message.split(" ")[0] === detail.split(" ")[0] ? message : capitalise(message), fieldErrors: [] };
   }
   const labels = (await import("./fields").catch(() => undefined))?.fields[language];
-  const fieldErrors = found.map(({ pointer, reason }) => ({ pointer, reason: localise(reason) }));
+  // The last reason of a truncated list also has the number of the omitted ones, which its id lacks.
+  const ids = id?.id === "list.further-items" ? [] : reasonIds(id);
+  const fieldErrors = found.map(({ pointer, reason }, at) => ({ pointer, reason: localise(reason, ids[at]) }));
   const message = fieldErrors
     .map(({ pointer, reason }) => t.labelled(fieldLabel(pointer, labels), reason))
     .join(language === "fr" ? "\u00a0; " : "; ");
@@ -88,7 +107,7 @@ export async function localiseProblem(
 export const localiseMessage = async (text: string) => (await localiseProblem(text, [])).message;
 
 /** Renders a localised API message inline. */
-export function ApiMessage({ children }: { children: string | undefined }) {
+export function ApiMessage({ children, id }: { children: string | undefined; id?: MessageId | undefined }) {
   const [, rerender] = useState(0);
   const isReady = loaded.has(language) || !TABLES[language];
   useEffect(() => {
@@ -99,6 +118,6 @@ export function ApiMessage({ children }: { children: string | undefined }) {
       );
   }, [isReady]);
   if (!children) return null;
-  const text = localise(children);
+  const text = localise(children, id);
   return <span lang={languageOf(text)}>{text}</span>;
 }

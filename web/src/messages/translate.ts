@@ -1,8 +1,11 @@
-// Translates API messages by matching them against the English templates. A message is translated entirely or not at all.
+// Translates API messages by their ids. A text without one, such as a stored failure, is matched against the English templates.
+// A message is translated entirely or not at all.
 //
 // English templates use `{}` for an argument and `{:?}` for a quoted one. Translations refer to the arguments by index: `{0}` inserts
 // a name or number unchanged; `{0!}` translates the argument, which is itself a message; `{0=}` inserts any text unchanged, as a
 // quotation; and `{0?host:hosts}` selects the singular or plural.
+
+import type { MessageArgument, MessageId } from "rempart-api";
 
 interface Pattern {
   /** Regular expressions that match the arguments lazily, then greedily. */
@@ -30,13 +33,20 @@ const PROSE = /[^,;:\s] \p{Ll}{2,}|\p{Ll}{2,} [^\s]|(?:^| )is$/u;
 /** Returns whether a value holds only names, numbers or lists of them, rather than prose. */
 const isPlain = (value: string) => !PROSE.test(value.replace(/"(?:[^"\\]|\\.)*"/g, '""'));
 
-export type Translate = (text: string) => string | undefined;
+export type Translate = (text: string, id?: MessageId) => string | undefined;
+
+/** The ids of the templates that translate the punctuation between two messages. */
+const SEPARATORS = new Map([
+  ["; ", "list.semicolon"],
+  [": ", "field.invalid"],
+]);
 
 /** Message templates by id. */
 export type Catalogue = Record<string, string>;
 
-export function translator(english: Catalogue, translations: Catalogue): Translate {
-  const patterns = Object.entries(english)
+export function translator(english: readonly Catalogue[], translations: Catalogue): Translate {
+  const patterns = english
+    .flatMap((catalogue) => Object.entries(catalogue))
     .flatMap(([id, text]) => (translations[id] === undefined ? [] : [pattern(text, translations[id])]))
     .sort((a, b) => b.literalLength - a.literalLength);
   const cache = new Map<string, string | undefined>();
@@ -53,14 +63,15 @@ export function translator(english: Catalogue, translations: Catalogue): Transla
     return undefined;
   };
 
-  const fill = (translation: string, args: readonly string[]): string | undefined => {
+  const fill = (translation: string, args: readonly MessageArgument[]): string | undefined => {
     let complete = true;
     const filled = translation.replace(
       /\{(\d)([!=])?(?:\?([^:}]*):([^}]*))?\}/g,
       (_, at: string, mark?: string, singular?: string, plural?: string) => {
         const value = args[Number(at)] ?? "";
         if (singular !== undefined) return (Number(value) < 2 ? singular : plural) ?? "";
-        const shown = mark === "!" ? translateArgument(value) : mark === "=" || isPlain(value) ? value : undefined;
+        const shown =
+          typeof value !== "string" ? translateId(value) : mark === "!" ? translateArgument(value) : mark === "=" || isPlain(value) ? value : undefined;
         complete &&= shown !== undefined;
         return shown ?? "";
       },
@@ -87,9 +98,23 @@ export function translator(english: Catalogue, translations: Catalogue): Transla
     return translation.includes(undefined) ? undefined : translation.join(", ");
   };
 
-  const translate: Translate = (text) => {
+  const translatePiece = (piece: MessageArgument): string | undefined => {
+    if (typeof piece !== "string") return translateId(piece);
+    const separator = SEPARATORS.get(piece);
+    if (separator) return translateId({ id: separator });
+    const translation = translateArgument(piece.trim());
+    return translation === undefined ? undefined : piece.replace(piece.trim(), () => translation);
+  };
+
+  const translateId = ({ id, args = [] }: MessageId): string | undefined => {
+    if (id !== "sequence") return translations[id] && fill(translations[id], args);
+    const pieces = args.map(translatePiece);
+    return pieces.includes(undefined) ? undefined : pieces.join("");
+  };
+
+  const translate = (text: string): string | undefined => {
     if (!cache.has(text)) cache.set(text, translateSentences(text.trim().split(/(?<=[.!?]) (?=\p{Lu})/u)));
     return cache.get(text);
   };
-  return translate;
+  return (text, id) => (id && translateId(id)) ?? translate(text);
 }

@@ -84,12 +84,15 @@ impl Refusal {
                 parameter: "writes".to_owned(),
             });
         }
-        Refusal { detail: format!("write {}{subject}: {}", position + 1, self.detail), ..self }
+        Refusal { detail: message!(_, "write {}{subject}: {}", position + 1, self.detail), ..self }
     }
 
     /// Refuses a plan whose resources have changed.
     pub fn plan_changed() -> Refusal {
-        let why = "the resources changed after the operation was planned, so nothing was done; review it and try again";
+        let why = message!(
+            "workflow.plan-changed",
+            "the resources changed after the operation was planned, so nothing was done; review it and try again"
+        );
         Refusal::new(RefusalClass::PreconditionFailed, why).with_code(ErrorCode::PlanChanged, [])
     }
 }

@@ -39,7 +39,7 @@ impl Tx {
         if put.spec.kind() != urn.kind() {
             return Err(Refusal::invalid(vec![FieldError::new(
                 "/spec",
-                format!("is not a valid {} spec", urn.kind()),
+                message!("field.wrong-spec", "is not a valid {} spec", urn.kind()),
             )]));
         }
         let name = if urn.kind().has_short_name() {
@@ -51,11 +51,14 @@ impl Tx {
             self.check_region(put, &mut faults);
         }
         if urn.kind() == Kind::Tenant && canonical_tenant(urn.name()) != urn.name() {
-            let why = format!("{:?} is an alias of tenant {SHARED_TENANT:?}", urn.name());
+            let why = message!("tenant.alias", "{:?} is an alias of tenant {SHARED_TENANT:?}", urn.name());
             faults.push(FieldError::new("/metadata/name", why));
         }
         if matches!(&put.spec, Spec::Tenant(spec) if spec.suspended) && urn.name() == SHARED_TENANT {
-            faults.push(FieldError::new("/spec/suspended", "the shared tenant cannot be suspended"));
+            faults.push(FieldError::new(
+                "/spec/suspended",
+                message!("tenant.shared-not-suspendable", "the shared tenant cannot be suspended"),
+            ));
         }
         if let Err(error) = name {
             faults.push(FieldError::new("/metadata/name", error.to_string()));
@@ -78,7 +81,10 @@ impl Tx {
             && put.extensions.contains_key(FAILOVER)
             && FailoverPriority::of(&put.extensions).is_none()
         {
-            faults.push(FieldError::extension(FAILOVER, "must be high, normal, low or off"));
+            faults.push(FieldError::extension(
+                FAILOVER,
+                message!("failover.invalid-priority", "must be high, normal, low or off"),
+            ));
         }
         let has_smtp = self.check_smtp_value(put, &mut faults);
         let is_known = |key: &&String| {
@@ -96,7 +102,7 @@ impl Tx {
                 put.extensions.get(start).is_some_and(|text| old.extensions.get(start) != Some(text))
             };
             if old.filter(|_| copies).as_ref().is_some_and(is_new) {
-                faults.push(FieldError::new("/extensions", format!("{start} {IMMUTABLE}")));
+                faults.push(FieldError::new("/extensions", message!(_, "{start} {IMMUTABLE}")));
             }
         }
         for key in put.extensions.keys().filter(|key| !is_known(key)) {
@@ -104,7 +110,10 @@ impl Tx {
             faults.push(
                 FieldError::new(
                     "/extensions",
-                    format!("extension {truncated:?} is not known here; remove it"),
+                    message!(
+                        "field.unknown-extension",
+                        "extension {truncated:?} is not known here; remove it"
+                    ),
                 )
                 .with_code(ErrorCode::UnknownExtension, []),
             );
@@ -179,7 +188,10 @@ impl Tx {
                     conflicts.push(FieldError::new(pointer.clone(), IMMUTABLE_WHILE_ON));
                 }
                 (Some(_), _) if put.urn.kind() == Kind::Instance && pointer == "/spec/skuRef" => {
-                    let why = "cannot be changed by an update; resize the instance instead: rempart resize NAME --sku SKU";
+                    let why = message!(
+                        "field.use-resize",
+                        "cannot be changed by an update; resize the instance instead: rempart resize NAME --sku SKU"
+                    );
                     faults.push(FieldError::new(pointer.clone(), why));
                 }
                 (Some(_), _) | (None, Some(_)) => faults.push(FieldError::new(pointer.clone(), IMMUTABLE)),
@@ -237,13 +249,14 @@ impl Tx {
                 _ => match found {
                     // A security group may refer to itself, even at creation.
                     None if target == put.urn => {}
-                    None => {
-                        faults.push(FieldError::new(link.pointer.clone(), format!("{target} does not exist")))
-                    }
+                    None => faults.push(FieldError::new(
+                        link.pointer.clone(),
+                        message!("resource.not-found", "{target} does not exist"),
+                    )),
                     Some(found) if found.is_deleting() => {
                         faults.push(FieldError::new(
                             link.pointer.clone(),
-                            format!("{target} is being deleted"),
+                            message!("resource.deleting", "{target} is being deleted"),
                         ));
                     }
                     Some(_) => {}
@@ -253,7 +266,7 @@ impl Tx {
                 if shared && put.urn.tenant() != SHARED_TENANT {
                     faults.push(FieldError::new(
                         link.pointer.clone(),
-                        format!("{target} belongs to another tenant"),
+                        message!("resource.other-tenant", "{target} belongs to another tenant"),
                     ));
                 }
                 // Snapshots do not count as users of a volume.
@@ -270,21 +283,29 @@ impl Tx {
                         {
                             conflict(detail).with_code(code, [])
                         } else if user.urn.kind().parts() == Parts::Owned {
-                            conflict(format!(
+                            conflict(message!(
+                                "balancer.nic-taken",
                                 "{target} belongs to {}; use another {}",
                                 user.urn,
                                 link.kind.noun()
                             ))
                             .with_code(ErrorCode::Attached, [target.clone(), user.urn.clone()])
                         } else {
-                            conflict(format!("{target} is attached to {}; detach it first", user.urn))
-                                .with_code(ErrorCode::Attached, [target.clone(), user.urn.clone()])
+                            conflict(message!(
+                                "resource.attached",
+                                "{target} is attached to {}; detach it first",
+                                user.urn
+                            ))
+                            .with_code(ErrorCode::Attached, [target.clone(), user.urn.clone()])
                         },
                     );
                 }
                 // Several ports of a load balancer may share a certificate.
                 if !strong.insert(target.clone()) && link.kind != Kind::Certificate {
-                    faults.push(FieldError::new(link.pointer, format!("{target} is listed more than once")));
+                    faults.push(FieldError::new(
+                        link.pointer,
+                        message!("resource.duplicate", "{target} is listed more than once"),
+                    ));
                 }
             }
         }
@@ -319,9 +340,13 @@ fn check_our_extensions(
         faults.push(FieldError::extension(
             &truncated,
             match known {
-                [] => "is not supported on this resource; remove it".to_owned(),
+                [] => message!("field.unsupported", "is not supported on this resource; remove it"),
                 known => {
-                    format!("is not supported on this resource; supported extensions: {}", known.join(", "))
+                    message!(
+                        "field.unsupported-with-options",
+                        "is not supported on this resource; supported extensions: {}",
+                        known.join(", ")
+                    )
                 }
             },
         ));
@@ -335,11 +360,17 @@ fn check_map(faults: &mut Vec<FieldError>, pointer: &str, map: &StringMap, max: 
             let truncated: String = key.chars().take(63).collect();
             faults.push(FieldError::new(
                 pointer,
-                format!("the value of {truncated:?} has {length} characters; the maximum is {max}"),
+                message!(
+                    "field.value-too-long",
+                    "the value of {truncated:?} has {length} characters; the maximum is {max}"
+                ),
             ));
         }
         if key.is_empty() || key.chars().count() > 256 {
-            faults.push(FieldError::new(pointer, "keys must have 1 to 256 characters"));
+            faults.push(FieldError::new(
+                pointer,
+                message!("field.key-length", "keys must have 1 to 256 characters"),
+            ));
         }
     }
 }

@@ -30,7 +30,8 @@ impl Tx {
         // Deleting a tenant cascades; other parents must be emptied explicitly.
         if live > 0 && delete.urn.kind() != Kind::Tenant {
             let noun = if live == 1 { "resource" } else { "resources" };
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "resource.not-empty",
                 "{} still contains {live} {noun}; delete its contents first: {}",
                 delete.urn,
                 list_names(self.live_children(&delete.urn))
@@ -49,7 +50,8 @@ impl Tx {
             }
         }
         if !users.is_empty() {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "resource.in-use",
                 "{} is used by {}; delete or update the dependent resources first",
                 delete.urn,
                 list_names(users.iter().map(Urn::to_string))

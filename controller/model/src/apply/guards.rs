@@ -27,7 +27,10 @@ impl Tx {
     pub(super) fn check_protection_value(&self, put: &PutCommand, faults: &mut Vec<FieldError>) {
         let value = put.extensions.get(DELETION_PROTECTION).filter(|_| self.can_be_protected(put.urn.kind()));
         if value.is_some_and(|value| value != ON && value != "off") {
-            faults.push(FieldError::extension(DELETION_PROTECTION, "must be on or off"));
+            faults.push(FieldError::extension(
+                DELETION_PROTECTION,
+                message!("protection.invalid-value", "must be on or off"),
+            ));
         }
     }
 

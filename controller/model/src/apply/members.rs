@@ -62,11 +62,15 @@ impl Tx {
         for (urn, why) in [
             (
                 &Urn::global(Kind::User, name),
-                format!("user {name} already exists, so nothing was created; choose another name"),
+                message!(
+                    "invitation.user-exists",
+                    "user {name} already exists, so nothing was created; choose another name"
+                ),
             ),
             (
                 &tenant,
-                format!(
+                message!(
+                    "invitation.tenant-exists",
                     "tenant {} already exists, so nothing was created; choose another name",
                     tenant.name()
                 ),
@@ -143,7 +147,8 @@ impl Tx {
             Some(existing) if existing.spec == role.spec => {}
             // The owner has not chosen this role, so it must grant nothing that they would not expect.
             Some(_) => {
-                return Err(Refusal::conflict(format!(
+                return Err(Refusal::conflict(message!(
+                    "invitation.image-role",
                     "the tenant has its own version of the role {IMAGE_USER}; invite without access to images, and then assign that role yourself"
                 )));
             }
@@ -157,7 +162,8 @@ impl Tx {
         self.check_parent(&Urn::in_tenant(Kind::RoleAssignment, urn.name(), ""))?;
         let tenant = self.expect(urn)?;
         if matches!(&tenant.spec, Spec::Tenant(spec) if spec.subjects.is_some()) {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "invitation.operator-chooses",
                 "the operator chooses who can join tenant {}; ask the operator for an invitation",
                 urn.name()
             )));
@@ -174,12 +180,14 @@ impl Tx {
     ) -> Result<(), Refusal> {
         let name = tenant.urn.name();
         if limit == 0 {
-            return Err(Refusal::conflict(
-                "tenants cannot invite people in this installation; ask the operator for an invitation",
-            ));
+            return Err(Refusal::conflict(message!(
+                "invitation.disabled",
+                "tenants cannot invite people in this installation; ask the operator for an invitation"
+            )));
         }
         if self.state.invitations_left(tenant.uid, limit) == 0 {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "invitation.limit",
                 "tenant {name} has reached its limit of invited accounts ({limit}), which includes former members who belong to another tenant; remove a member or an unused invitation, or ask the operator"
             )));
         }
@@ -199,12 +207,16 @@ impl Tx {
         };
         let user = self.state.by_uid(user).filter(|user| user.credentials().is_some_and(is_open)).cloned();
         let user = user.ok_or_else(|| {
-            Refusal::conflict("the invitation or recovery code has just been used or replaced")
+            Refusal::conflict(message!(
+                "passkey.spent",
+                "the invitation or recovery code has just been used or replaced"
+            ))
         })?;
         let (name, actor) = (tenant.urn.name(), self.actor.clone());
         // A member who opens a colleague's link would otherwise use it up, and take that colleague's name and role.
         if self.state.knows(name, &actor) {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "invitation.already-member",
                 "you already belong to tenant {name}; send the link to the person whom it invites"
             )));
         }
@@ -216,7 +228,8 @@ impl Tx {
     fn remove_member(&mut self, tenant: &Object, subject: &str, is_operator: bool) -> Result<(), Refusal> {
         let name = tenant.urn.name();
         if self.state.owns(name, subject) {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "membership.owner",
                 "{subject} owns tenant {name}; only an operator can change its owners"
             )));
         }
@@ -235,7 +248,7 @@ impl Tx {
             _ => {
                 return Err(Refusal::new(
                     RefusalClass::NotFound,
-                    format!("{subject} has no role in tenant {name}"),
+                    message!("membership.no-role", "{subject} has no role in tenant {name}"),
                 ));
             }
         }

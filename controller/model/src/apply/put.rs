@@ -16,14 +16,21 @@ impl Tx {
         let Some(existing) = self.state.get_visible(&put.urn) else { return self.put_as_part(put, owner) };
         let (urn, found_urn) = (&put.urn, &existing.urn);
         let detail = if existing.is_deleting() {
-            format!("{urn} is being deleted; its name can be reused once a GET returns 404")
+            message!(
+                "resource.name-held",
+                "{urn} is being deleted; its name can be reused once a GET returns 404"
+            )
         } else if urn == found_urn {
-            format!(
+            message!(
+                "resource.exists",
                 "{urn} already exists and was not changed. To update it, read it and PUT it with its metadata.resourceVersion \
                  in if-unmodified-since and without if-none-match; to manage it with a tool such as Terraform, import it"
             )
         } else {
-            format!("{urn} is an alias of {found_urn}, which already exists and was not changed")
+            message!(
+                "resource.alias-exists",
+                "{urn} is an alias of {found_urn}, which already exists and was not changed"
+            )
         };
         let code = if existing.is_deleting() { ErrorCode::BeingDeleted } else { ErrorCode::AlreadyExists };
         Err(Refusal::new(RefusalClass::PreconditionFailed, detail).with_code(code, [found_urn.clone()]))
@@ -39,7 +46,8 @@ impl Tx {
         let old = self.state.get(&put.urn).cloned();
         if let Some(old) = &old {
             if old.is_deleting() {
-                return Err(Refusal::conflict(format!(
+                return Err(Refusal::conflict(message!(
+                    "resource.name-held",
                     "{} is being deleted; its name can be reused once a GET returns 404",
                     put.urn
                 ))
@@ -49,7 +57,8 @@ impl Tx {
         } else if put.if_unmodified_since.is_some() {
             return Err(Refusal::new(
                 RefusalClass::PreconditionFailed,
-                format!(
+                message!(
+                    "resource.no-version",
                     "{} does not exist, so it has no version to compare; omit if-unmodified-since to create it",
                     put.urn
                 ),

@@ -24,7 +24,8 @@ impl Tx {
             0
         };
         match done {
-            0 => Err(Refusal::conflict(format!(
+            0 => Err(Refusal::conflict(message!(
+                "tenant.nothing-to-do",
                 "tenant {} has nothing left to stop or delete",
                 command.tenant
             ))),
@@ -71,14 +72,18 @@ impl Tx {
     pub(super) fn check_tenant_deletable(&self, urn: &Urn, spec: &Spec) -> Result<(), Refusal> {
         let Spec::Tenant(spec) = spec else { return Ok(()) };
         if urn.name() == crate::core::state::SHARED_TENANT {
-            return Err(Refusal::conflict(format!("{urn} is the shared tenant and cannot be deleted")));
+            return Err(Refusal::conflict(message!(
+                "tenant.shared-undeletable",
+                "{urn} is the shared tenant and cannot be deleted"
+            )));
         }
         let live = self.state.sums(urn.name(), "").live;
         if live == 0 || spec.suspended {
             return Ok(());
         }
         let noun = if live == 1 { "resource" } else { "resources" };
-        Err(Refusal::conflict(format!(
+        Err(Refusal::conflict(message!(
+            "tenant.not-empty",
             "{urn} still contains {live} {noun}. Suspend it first (spec.suspended); deleting a suspended tenant also deletes \
              all its resources"
         )))

@@ -79,7 +79,7 @@ impl SpecRules for RegionSpec {
             if !before.insert(zone) {
                 faults.push(FieldError::new(
                     format!("/spec/availableZones/{position}"),
-                    "is listed more than once",
+                    message!("field.listed-twice", "is listed more than once"),
                 ));
             }
         }
@@ -96,7 +96,8 @@ impl SpecRules for RegionSpec {
     }
 
     fn check_deletion(&self, _tx: &Tx, object: &Object) -> Result<(), Refusal> {
-        Err(Refusal::conflict(format!(
+        Err(Refusal::conflict(message!(
+            "resource.undeletable",
             "{} cannot be deleted: a region exists as long as its cluster",
             object.urn
         )))

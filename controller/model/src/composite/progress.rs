@@ -26,10 +26,11 @@ pub(crate) fn progress(
         ((Phase::Error, why), _) if due_rollback(state, owner).is_some() => Some((Phase::Updating, why)),
         // A client that waits for the change must not take the return of the previous settings for its success.
         ((Phase::Updating, _), Some(EndpointRollout::RollingBack(reason))) => {
-            let message = format!(
+            let message = message!(
+                "composite.rolling-back",
                 "The change has failed, so the previous settings are being restored. Cause: {reason}"
             );
-            Some((Phase::Error, said("RollingBack", &message)))
+            Some((Phase::Error, Explanation::shared("RollingBack", message)))
         }
         (shown, _) => Some(shown),
     }
@@ -49,7 +50,7 @@ pub(super) fn failure_of_parts(state: &State, owner: &Object) -> Option<String> 
         _ if guest.0.placement().is_none() => explain(state, guest.0, &verdicts)?,
         _ => return None,
     };
-    Some(why.tenant)
+    Some(why.tenant.to_string())
 }
 
 fn progress_of_parts(state: &State, owner: &Object, verdicts: &VerdictCache) -> Option<(Phase, Explanation)> {
@@ -63,7 +64,12 @@ fn progress_of_parts(state: &State, owner: &Object, verdicts: &VerdictCache) -> 
         let why = host_problem(state, guest);
         return Some((
             Phase::Deleting,
-            why.unwrap_or_else(|| said("Removing", "Its parts are being deleted.")),
+            why.unwrap_or_else(|| {
+                Explanation::shared(
+                    "Removing",
+                    message!("composite.removing", "Its parts are being deleted."),
+                )
+            }),
         ));
     }
     let was_ready =
@@ -72,7 +78,13 @@ fn progress_of_parts(state: &State, owner: &Object, verdicts: &VerdictCache) -> 
     if state.is_suspended(owner.urn.tenant()) {
         return Some((
             Phase::Error,
-            said("Suspended", "The tenant is suspended, so the instance is stopped. Contact your operator."),
+            Explanation::shared(
+                "Suspended",
+                message!(
+                    "composite.suspended",
+                    "The tenant is suspended, so the instance is stopped. Contact your operator."
+                ),
+            ),
         ));
     }
     // The last report of an unreachable host proves nothing, and it does not learn of revoked keys.
@@ -84,11 +96,19 @@ fn progress_of_parts(state: &State, owner: &Object, verdicts: &VerdictCache) -> 
     }
     let is_behind = match rehearse(state, owner) {
         Ok(batch) => batch.is_some(),
-        Err(refusal) => return Some((Phase::Error, said("PartsRefused", &refusal.detail))),
+        Err(refusal) => return Some((Phase::Error, Explanation::shared("PartsRefused", refusal.detail))),
     };
     if let Some(failed) = parts().find(|part| part.status.state == Phase::Error) {
-        let message = format!("Its {} {} has failed.", failed.urn.kind().noun(), failed.urn.name());
-        return Some((Phase::Error, explain_part(failed).unwrap_or_else(|| said("PartFailed", &message))));
+        let message = message!(
+            "composite.part-failed",
+            "Its {} {} has failed.",
+            failed.urn.kind().noun(),
+            failed.urn.name()
+        );
+        return Some((
+            Phase::Error,
+            explain_part(failed).unwrap_or_else(|| Explanation::shared("PartFailed", message)),
+        ));
     }
     // A live migration does not interrupt the service.
     let is_unfinished = |part: &Object| {
@@ -98,12 +118,23 @@ fn progress_of_parts(state: &State, owner: &Object, verdicts: &VerdictCache) -> 
     let unfinished = parts().find(|part| is_unfinished(part));
     if is_behind || unfinished.is_some() {
         let why = unfinished.and_then(|part| explain_part(part));
-        return Some((working, why.unwrap_or_else(|| said("Preparing", "Its parts are being provisioned."))));
+        return Some((
+            working,
+            why.unwrap_or_else(|| {
+                Explanation::shared(
+                    "Preparing",
+                    message!("composite.preparing", "Its parts are being provisioned."),
+                )
+            }),
+        ));
     }
     let (instance, detail) = guest.filter(|_| matches!(owner.spec, Spec::ModelEndpoint(_)))?;
     if is_stopped_by_drain(state, &instance.urn) {
-        let message = "The operator has shut the instance down for maintenance of its host. It will be started again afterwards.";
-        return Some((Phase::Updating, said("StoppedForMaintenance", message)));
+        let message = message!(
+            "composite.maintenance",
+            "The operator has shut the instance down for maintenance of its host. It will be started again afterwards."
+        );
+        return Some((Phase::Updating, Explanation::shared("StoppedForMaintenance", message)));
     }
     let of_service = service_progress(owner, detail, working);
     of_service.or_else(|| explain_certificate(state, owner))
@@ -122,29 +153,34 @@ fn service_progress(
     working: Phase,
 ) -> Option<(Phase, Explanation)> {
     let Some(report) = instance.service.as_ref().and_then(|service| service.report.as_ref()) else {
-        return Some((working, said("Booting", "The guest is booting.")));
+        return Some((
+            working,
+            Explanation::shared("Booting", message!("composite.booting", "The guest is booting.")),
+        ));
     };
     Some(match report.state {
         ServiceState::Unresponsive => (
             Phase::Error,
-            said(
+            Explanation::shared(
                 "ServiceUnresponsive",
-                "The guest does not answer its host, so changes to settings and keys cannot reach it. Read the serial log of \
-                 the instance, and check that its image is meant for this service.",
+                message!(
+                    "composite.unresponsive",
+                    "The guest does not answer its host, so changes to settings and keys cannot reach it. Read the serial log of \
+                 the instance, and check that its image is meant for this service."
+                ),
             ),
         ),
-        _ if report.revision != owner.resource_version => {
-            (working, said("Configuring", "The settings and keys are being applied."))
-        }
-        ServiceState::Starting => (working, said("ServiceStarting", &report.message)),
-        ServiceState::Failed => (Phase::Error, said("ServiceFailed", &report.message)),
+        _ if report.revision != owner.resource_version => (
+            working,
+            Explanation::shared(
+                "Configuring",
+                message!("composite.configuring", "The settings and keys are being applied."),
+            ),
+        ),
+        ServiceState::Starting => (working, Explanation::shared("ServiceStarting", &*report.message)),
+        ServiceState::Failed => (Phase::Error, Explanation::shared("ServiceFailed", &*report.message)),
         ServiceState::Ready => return None,
     })
-}
-
-/// Returns an explanation that is the same for tenants and operators.
-fn said(reason: &str, message: &str) -> Explanation {
-    Explanation::new(reason, message, message)
 }
 
 /// Returns the status of `owner` while it shows `phase`. The stored history has only its updates, and the reports of its service.

@@ -48,7 +48,8 @@ impl Tx {
                 self.size_of_sku(&object.urn, &resize.sku_ref)?;
                 // Unlike the workflow, this action never stops a guest.
                 if is_on(object) {
-                    let why = format!(
+                    let why = message!(
+                        "instance.resize-while-on",
                         "{} is running and can be resized only while it is stopped; stop it first",
                         object.urn
                     );
@@ -70,10 +71,10 @@ impl Tx {
     fn live_instance(&self, urn: &Urn) -> Result<Object, Refusal> {
         let object = self.expect(urn)?;
         if urn.kind() != Kind::Instance {
-            return Err(Refusal::conflict(format!("{urn} is not an instance")));
+            return Err(Refusal::conflict(message!("power.not-an-instance", "{urn} is not an instance")));
         }
         if object.is_deleting() {
-            return Err(Refusal::conflict(format!("{urn} is being deleted"))
+            return Err(Refusal::conflict(message!("resource.deleting", "{urn} is being deleted"))
                 .with_code(ErrorCode::BeingDeleted, [urn.clone()]));
         }
         Ok((*object).clone())
@@ -86,7 +87,8 @@ impl Tx {
             return Ok(());
         };
         if instance.adopted && spec.ssh_keys.is_none() && spec.user_data.is_none() {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "instance.seed-unknown",
                 "the original cloud-init data of {name} is no longer known; set userData or sshKeys first"
             )));
         }

@@ -29,7 +29,8 @@ impl Tx {
         if self.has_space(&space, host)? {
             return Ok(());
         }
-        Err(Refusal::conflict(format!(
+        Err(Refusal::conflict(message!(
+            "instance.attach-no-capacity",
             "not enough free space for {} GB of additional volumes on the host of {}; attach fewer or smaller volumes, or \
              recreate the instance with all its volumes",
             space.gb(),
@@ -112,7 +113,13 @@ impl Tx {
             let urn: Option<Urn> = self.state.target(object, &link).ok();
             urn.and_then(|urn| self.state.get(&urn).cloned())
         };
-        let missing = || Refusal::conflict(format!("a {} of the instance has gone", kind.info().name));
+        let missing = || {
+            Refusal::conflict(message!(
+                "instance.dependency-gone",
+                "a {} of the instance has gone",
+                kind.info().name
+            ))
+        };
         links.map(|link| target(link).ok_or_else(missing)).collect()
     }
 
@@ -129,7 +136,8 @@ impl Tx {
                 if self.state.can_change_host(volume)
                     && SpaceRequest::of(volume.pool(), 0).check_on(&self.state, host).is_ok() => {}
             Some(_) => {
-                return Err(Refusal::conflict(format!(
+                return Err(Refusal::conflict(message!(
+                    "instance.volume-on-other-host",
                     "{} has its data where this instance does not run; detach it, or create the instance anew",
                     volume.urn
                 )));
@@ -152,8 +160,11 @@ fn check_detached(
     off: bool,
     detaches: bool,
 ) -> Result<(), Refusal> {
-    let refuse = |pointer: &str, device| {
-        let why = format!("a {device} is detached only while the instance is off; stop it first");
+    let refuse = |pointer: &str, device: &str| {
+        let why = message!(
+            "instance.detach-while-on",
+            "a {device} is detached only while the instance is off; stop it first"
+        );
         Err(Refusal::conflict_at(pointer, why))
     };
     if off {

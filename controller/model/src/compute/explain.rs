@@ -4,6 +4,7 @@ use rempart_api::Phase;
 use rempart_api::compute::PowerState;
 
 use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
+use crate::core::message::Message;
 use crate::core::object::{Detail, InstanceDetail, Object, OffCause};
 use crate::core::state::State;
 use crate::core::tx::resume_phase;
@@ -33,21 +34,27 @@ pub(crate) fn explain_instance(
     }
     if let Some(failure) = instance.work.observed().obstacle() {
         if let Some(volume) = state.lost_volume_of(object).filter(|_| !object.is_deleting()) {
-            let message = format!(
+            let message = message!(
+                "failover.instance-volume-lost",
                 "The data of volume {} is lost. Detach it, or rebuild the instance if it is the boot volume.",
                 volume.urn.name()
             );
-            return Some(Explanation::new(&failure.reason, message.clone(), message));
+            return Some(Explanation::shared(&failure.reason, message));
         }
         // This failure's own message already gives the next step.
-        let suffix = if PAUSED.contains(&failure.reason.as_str()) { "" } else { RETRY_SUFFIX };
+        let suffix =
+            if PAUSED.contains(&failure.reason.as_str()) { Message::default() } else { RETRY_SUFFIX };
         return Some(explain_failure(&placement.host, failure, suffix));
     }
     if let Some(migrating) = explain_move() {
         return Some(migrating);
     }
-    let step = |reason, message: &str| {
-        Some(Explanation::new(reason, message, format!("{message} On host {}.", placement.host)))
+    let step = |reason, message: Message| {
+        Some(Explanation::new(
+            reason,
+            &message,
+            message.followed_by(message!("status.on-host", "On host {}.", placement.host)),
+        ))
     };
     // After a timeout failure, the interrupted work continues.
     let at_work = match object.status.state {
@@ -55,52 +62,82 @@ pub(crate) fn explain_instance(
         state => state,
     };
     match at_work {
-        Phase::Creating => step("Preparing", "The instance and its volumes are being provisioned."),
-        Phase::Deleting => step("Removing", "The instance is being powered off and removed."),
+        Phase::Creating => step(
+            "Preparing",
+            message!("instance.preparing", "The instance and its volumes are being provisioned."),
+        ),
+        Phase::Deleting => {
+            step("Removing", message!("instance.removing", "The instance is being powered off and removed."))
+        }
         Phase::Updating if instance.pending.is_some() => step(
             "StoppingForChange",
-            "The guest is shutting down to be resized, rebuilt or restored. It will be powered off if it has not shut down within 30 seconds.",
+            message!(
+                "workflow.stopping-for-change",
+                "The guest is shutting down to be resized, rebuilt or restored. It will be powered off if it has not shut down within 30 seconds."
+            ),
         ),
         Phase::Updating if instance.power.on && instance.power_state == PowerState::Off => {
-            step("Starting", "The instance is starting.")
+            step("Starting", message!("instance.starting", "The instance is starting."))
         }
         Phase::Updating if !instance.power.on && instance.power_state == PowerState::On => step(
             "Stopping",
-            "The guest is shutting down. It will be powered off if it has not shut down within 30 seconds.",
+            message!(
+                "instance.stopping",
+                "The guest is shutting down. It will be powered off if it has not shut down within 30 seconds."
+            ),
         ),
         Phase::Updating if !instance.leaving.is_empty() => {
             let volumes: Vec<_> = instance.leaving.iter().map(|disk| disk.volume.to_string()).collect();
-            step("WaitsForGuest", &waiting_for_guest_message(&volumes.join(", ")))
+            step("WaitsForGuest", waiting_for_guest_message(&volumes.join(", ")))
         }
-        Phase::Updating => step("Changing", "The change is being applied."),
+        Phase::Updating => step("Changing", message!("instance.updating", "The change is being applied.")),
         Phase::Active if instance.power.on && instance.power_state == PowerState::Off => step(
             "Returning",
-            "The guest should be running but is off, usually because its host rebooted. The host restarts it automatically \
-             after a reboot. If it stays off, restart the instance.",
+            message!(
+                "instance.unexpectedly-off",
+                "The guest should be running but is off, usually because its host rebooted. The host restarts it automatically \
+             after a reboot. If it stays off, restart the instance."
+            ),
         ),
         Phase::Active if instance.changed_while_on => step(
             "TakesEffectAtNextStart",
-            "The volumes, network interfaces or instance-id changed while the guest was running. The change takes effect at the \
-             next start: restart the instance, or stop and start it, when convenient.",
+            message!(
+                "instance.restart-required",
+                "The volumes, network interfaces or instance-id changed while the guest was running. The change takes effect at the \
+             next start: restart the instance, or stop and start it, when convenient."
+            ),
         ),
         Phase::Active if instance.silent => step(
             "AsksForNoAddress",
-            "The guest has not requested an address by DHCP since it started. Guests configure their network at first boot, so \
+            message!(
+                "instance.no-dhcp-request",
+                "The guest has not requested an address by DHCP since it started. Guests configure their network at first boot, so \
              if the NIC was added later, reinitialize and restart the instance. This also runs its user data again and \
-             generates new SSH host keys.",
+             generates new SSH host keys."
+            ),
         ),
         Phase::Active if instance.seed_unread => step(
             "UserDataNotRead",
-            "The user data or SSH keys changed after the first boot, and the guest reads them only then. To apply them, \
-             reinitialize and restart the instance, or rebuild it.",
+            message!(
+                "instance.first-boot-data-changed",
+                "The user data or SSH keys changed after the first boot, and the guest reads them only then. To apply them, \
+             reinitialize and restart the instance, or rebuild it."
+            ),
         ),
         _ => match instance.off_cause {
-            Some(OffCause::Guest) if instance.power_state == PowerState::Off => {
-                step("GuestShutdown", "The guest shut itself down. Start the instance to run it again.")
-            }
+            Some(OffCause::Guest) if instance.power_state == PowerState::Off => step(
+                "GuestShutdown",
+                message!(
+                    "instance.guest-shut-down",
+                    "The guest shut itself down. Start the instance to run it again."
+                ),
+            ),
             Some(OffCause::Crashed) if instance.power_state == PowerState::Off => step(
                 "GuestCrashed",
-                "The guest or its hypervisor process crashed, and the instance is off. Start the instance to run it again.",
+                message!(
+                    "instance.crashed",
+                    "The guest or its hypervisor process crashed, and the instance is off. Start the instance to run it again."
+                ),
             ),
             _ => None,
         },

@@ -25,18 +25,24 @@ impl Tx {
         }
         let name = object.urn.name();
         if is_on(object) && !object.awaits_gpus() {
-            let why = format!("the GPUs of instance {name} cannot change while it runs; stop it first");
+            let why = message!(
+                "gpu.change-while-running",
+                "the GPUs of instance {name} cannot change while it runs; stop it first"
+            );
             return Err(Refusal::conflict_at("/skuRef", why));
         }
         if object.incoming().is_some() {
-            let why =
-                format!("the GPUs of instance {name} cannot change while it is being moved; try again later");
+            let why = message!(
+                "gpu.change-while-moving",
+                "the GPUs of instance {name} cannot change while it is being moved; try again later"
+            );
             return Err(Refusal::conflict_at("/skuRef", why));
         }
         if let (Some(new), Some(placement)) = (&new, object.placement()) {
             let kept = object.gpus().filter(|old| old.model == new.model).map_or(0, |old| old.count);
             if kept + self.state.free_gpus(&placement.host, &new.model) < new.count {
-                let why = format!(
+                let why = message!(
+                    "gpu.none-on-host",
                     "the host of instance {name} does not have {new} free; delete the instance but keep its volumes, and create \
                      it again with the new SKU"
                 );

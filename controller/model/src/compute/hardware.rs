@@ -10,6 +10,7 @@ use rempart_api::compute::PowerState;
 use rempart_api::fleet::{Acceleration, GuestHardware, HostReport};
 use rempart_api::{Kind, Urn};
 
+use crate::core::message::Message;
 use crate::core::object::{CpuFeatures, CpuModel, Detail, MachineType, Object};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
@@ -59,11 +60,11 @@ impl State {
         &self,
         host: &str,
         guest: &crate::core::object::Hardware,
-    ) -> Option<String> {
+    ) -> Option<Message> {
         let virtualization = &self.host_detail(host)?.report.virtualization;
         let offer = HostCapabilities { hardware: virtualization.guest_hardware.as_deref(), newest_cpu: None };
         if !offer.supports_machine_type(guest.machine) {
-            return Some(format!("machine type {}", guest.machine.name()));
+            return Some(message!("target.machine-type", "machine type {}", guest.machine.name()));
         }
         if virtualization.acceleration == Acceleration::Emulation {
             return None;
@@ -72,10 +73,10 @@ impl State {
         let is_fallback = matches!(guest.cpu_model, CpuModel::Westmere | CpuModel::Qemu64)
             && self.core().version >= ClusterVersion::WITH_SAFE_DRAINS;
         if !is_fallback && !offer.supports_cpu(guest.cpu_model) {
-            return Some(format!("CPU model {}", guest.cpu_model.name()));
+            return Some(message!("target.cpu-model", "CPU model {}", guest.cpu_model.name()));
         }
         let is_missing = |flag: &&str| offer.features().names().all(|offered| offered != *flag);
-        guest.cpu_features.names().find(is_missing).map(|flag| format!("CPU flag {flag}"))
+        guest.cpu_features.names().find(is_missing).map(|flag| message!("target.cpu-flag", "CPU flag {flag}"))
     }
 
     /// Returns whether the installation has hosts, and none of them would give a new guest x86-64-v3.
@@ -174,13 +175,18 @@ impl Tx {
     /// Gives an instance that is off the machine type and the CPU that a new one would get. Its devices keep their slots.
     pub(super) fn upgrade_hardware(&mut self, mut object: Object) -> Result<(), Refusal> {
         let Some(host) = object.placement().map(|placement| placement.host.clone()) else {
-            return Err(Refusal::conflict(format!("{} has no virtual hardware yet", object.urn)));
+            return Err(Refusal::conflict(message!(
+                "hardware.not-allocated",
+                "{} has no virtual hardware yet",
+                object.urn
+            )));
         };
         let base = self.hardware_on(&object, &host);
         let Detail::Instance(instance) = &mut object.detail else { return Ok(()) };
         if instance.power.on || instance.power_state == PowerState::On {
             let name = &object.urn;
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "hardware.running",
                 "{name} is running; stop it first, upgrade its hardware, then start it again"
             )));
         }

@@ -13,6 +13,7 @@ use rempart_api::storage::BootMode;
 use uuid::Uuid;
 
 use crate::core::command::PutCommand;
+use crate::core::message::Message;
 use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, HardwareDisk, ImportedIdentity, Object};
 use crate::core::refusal::{FieldError, Refusal};
@@ -71,9 +72,11 @@ impl Tx {
         for volume in held.chain(referenced) {
             let serial = HardwareDisk { volume: volume.uid, slot: 0 }.serial();
             if let Some(other) = by_serial.insert(serial, volume).filter(|other| other.uid != volume.uid) {
-                return Err(Refusal::conflict(format!(
+                return Err(Refusal::conflict(message!(
+                    "volume.duplicate-serial",
                     "{} and {} have the same disk serial; attach only one of them, or a copy of the other",
-                    other.urn, volume.urn
+                    other.urn,
+                    volume.urn
                 )));
             }
         }
@@ -90,25 +93,34 @@ fn initial_value<'a>(object: &'a Object, name: &str) -> Option<&'a String> {
     }
 }
 
-fn validation_error(name: &str, text: &str) -> Option<&'static str> {
+fn validation_error(name: &str, text: &str) -> Option<Message> {
     let consists_of =
         |others: &[u8]| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || others.contains(&byte));
     match name {
-        SERIAL if !is_serial(text) => Some("must be 20 lower-case hexadecimal digits"),
-        FIRMWARE if firmware(text).is_none() => Some("must be UEFI or BIOS"),
-        MAC_ADDRESS if mac(text).is_none() => {
-            Some("must be a lower-case, non-reserved unicast MAC address, such as 52:54:00:12:34:56")
+        SERIAL if !is_serial(text) => {
+            Some(message!("identity.invalid-serial", "must be 20 lower-case hexadecimal digits"))
         }
+        FIRMWARE if firmware(text).is_none() => {
+            Some(message!("identity.invalid-firmware", "must be UEFI or BIOS"))
+        }
+        MAC_ADDRESS if mac(text).is_none() => Some(message!(
+            "identity.invalid-mac-address",
+            "must be a lower-case, non-reserved unicast MAC address, such as 52:54:00:12:34:56"
+        )),
         // cloud-init uses it as the name of a directory.
-        INSTANCE_ID if !(1..=128).contains(&text.len()) || !consists_of(b"-_") => {
-            Some("must be 1 to 128 letters, digits, hyphens or underscores")
-        }
+        INSTANCE_ID if !(1..=128).contains(&text.len()) || !consists_of(b"-_") => Some(message!(
+            "identity.invalid-instance-id",
+            "must be 1 to 128 letters, digits, hyphens or underscores"
+        )),
         UEFI_VARIABLES
             if text.len() > MAX_UEFI_VARIABLES_BYTES
                 || !text.starts_with(GZIP_MAGIC)
                 || !consists_of(b"+/=") =>
         {
-            Some("must be a base64-encoded gzip file of at most 128 KiB")
+            Some(message!(
+                "identity.invalid-variables",
+                "must be a base64-encoded gzip file of at most 128 KiB"
+            ))
         }
         _ => None,
     }

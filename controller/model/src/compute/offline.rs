@@ -19,6 +19,7 @@ use uuid::Uuid;
 use super::Mobility as _;
 use crate::core::capacity::requirements;
 use crate::core::conflicts::Operation;
+use crate::core::message::Message;
 use crate::core::object::instance::is_on;
 use crate::core::object::{
     Detail, InstanceDetail, Object, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize,
@@ -36,12 +37,12 @@ impl Tx {
         instance: &Urn,
         sku_ref: &Reference,
     ) -> Result<InstanceSkuSpec, Refusal> {
-        let at_fault = |why: String| Refusal::invalid(vec![FieldError::new("/skuRef", why)]);
+        let at_fault = |why: Message| Refusal::invalid(vec![FieldError::new("/skuRef", why)]);
         let sku = self.state.resolve(sku_ref, Kind::InstanceSku, instance);
-        let sku = sku.map_err(|error| at_fault(error.to_string()))?;
+        let sku = sku.map_err(|error| at_fault(error.to_string().into()))?;
         match self.state.get(&sku).filter(|found| !found.is_deleting()).map(|found| &found.spec) {
             Some(Spec::InstanceSku(size)) => Ok(InstanceSkuSpec::clone(size)),
-            _ => Err(at_fault(format!("{sku} does not exist"))),
+            _ => Err(at_fault(message!("resource.not-found", "{sku} does not exist"))),
         }
     }
 
@@ -67,14 +68,16 @@ impl Tx {
             return self.resize_here(object, size);
         }
         if let Some(volume) = self.state.locked_volume(&object).filter(|_| is_on(&object)) {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "volume.locked-for-resize",
                 "the instance must move to another host for this size, but {} is locked; unlock it, then try again",
                 volume.urn
             )));
         }
         // The GPUs have changed at once, so the rest of the size must not wait for a migration that may fail.
         if has_other_gpus || !self.can_migrate(&object, None, MigrationCause::Resize) {
-            let why = format!(
+            let why = message!(
+                "instance.resize-no-capacity",
                 "not enough capacity for {vcpus} vCPUs and {ram_gb} GB of memory on the host that stores the volumes of {}; \
                  choose a smaller size, or try again later",
                 object.urn
@@ -121,17 +124,22 @@ impl Tx {
         let is_unused =
             !new.is_deleting() && new.placement().is_none() && self.state.referrers(volume).next().is_none();
         let (Spec::BlockStorage(spec), true) = (&new.spec, is_unused) else {
-            return Err(Refusal::conflict(format!("{volume} is not a new, unused volume")));
+            return Err(Refusal::conflict(message!(
+                "rebuild.used-volume",
+                "{volume} is not a new, unused volume"
+            )));
         };
         if let Some(host) = object.placement().map(|placement| placement.host.clone()) {
             if !self.has_space(&SpaceRequest::of(new.pool(), spec.size_gb), &host)? {
                 let (size_gb, instance) = (spec.size_gb, &object.urn);
                 return Err(Refusal::conflict(match is_boot {
-                    true => format!(
+                    true => message!(
+                        "rebuild.no-space",
                         "not enough free space for a new boot volume of {size_gb} GB on the host of {instance}; delete other volumes or \
                          snapshots, or try again later"
                     ),
-                    false => format!(
+                    false => message!(
+                        "restore.no-space",
                         "not enough free space for the restored volumes beside the present ones on the host of {instance}; restore the \
                          backup as a new instance instead"
                     ),

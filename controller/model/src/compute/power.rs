@@ -20,21 +20,26 @@ impl Tx {
         let state = object.status.state;
         let name = &command.urn;
         let Detail::Instance(instance) = &object.detail else {
-            return Err(Refusal::conflict(format!("{name} does not support power actions")));
+            return Err(Refusal::conflict(message!(
+                "power.unsupported",
+                "{name} does not support power actions"
+            )));
         };
         let stopping = command.action == PowerAction::Stop;
         if state != Phase::Active && !(state == Phase::Error && stopping) {
             let state_name = format!("{state:?}").to_lowercase();
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "power.not-active",
                 "{name} is {state_name}; power actions require it to be active"
             )));
         }
         match (command.action, instance.power_state) {
             (PowerAction::Start, PowerState::On) => {
-                return Err(Refusal::conflict(format!("{name} is already running")));
+                return Err(Refusal::conflict(message!("power.already-on", "{name} is already running")));
             }
             (PowerAction::Stop | PowerAction::Restart, PowerState::Off) if state == Phase::Active => {
-                return Err(Refusal::conflict(format!(
+                return Err(Refusal::conflict(message!(
+                    "power.off",
                     "{name} is stopped; only a running instance can be stopped or restarted"
                 )));
             }
@@ -78,7 +83,8 @@ impl Tx {
     /// Carries out a tenant's start or restart. A drained host starts no further guest, because it may be rebooted at any moment.
     pub(super) fn start_unless_drained(&mut self, object: Object, restart: bool) -> Result<(), Refusal> {
         if !is_on(&object) && self.stays_on_drained_host(&object) {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "power.maintenance",
                 "{} cannot start while its host is under maintenance; try again later",
                 object.urn
             )));

@@ -29,7 +29,7 @@ impl SpecRules for InstanceSpec {
         if keys.len() > 32 {
             faults.push(FieldError::new(
                 "/spec/sshKeys",
-                format!("must have at most 32 keys; got {}", keys.len()),
+                message!("instance.too-many-keys", "must have at most 32 keys; got {}", keys.len()),
             ));
         }
         for (position, key) in keys.iter().enumerate() {
@@ -45,12 +45,12 @@ impl SpecRules for InstanceSpec {
         if volumes.len() > 64 {
             faults.push(FieldError::new(
                 "/spec/dataVolumes",
-                format!("must have at most 64 volumes; got {}", volumes.len()),
+                message!("instance.too-many-volumes", "must have at most 64 volumes; got {}", volumes.len()),
             ));
         }
         let nics = self.additional_nic_refs.as_deref().unwrap_or_default();
         if nics.len() > 16 {
-            let why = format!("must have at most 16 NICs; got {}", nics.len());
+            let why = message!("instance.too-many-nics", "must have at most 16 NICs; got {}", nics.len());
             faults.push(FieldError::new("/spec/additionalNicRefs", why));
         }
     }

@@ -5,6 +5,7 @@
 
 use rempart_api::release::Release;
 
+use super::message::Message;
 use super::object::{Detail, HostDetail, Object};
 use super::state::State;
 
@@ -59,17 +60,21 @@ impl AgentFeature {
     }
 
     /// Returns the name in messages.
-    pub const fn noun(self) -> &'static str {
+    pub const fn noun(self) -> Message {
         match self {
-            Self::CustomRoutes => "NAT gateways and routes through instances",
-            Self::LoadBalancers => "load balancers",
-            Self::ModelEndpoints => "model endpoints",
-            Self::Gpus => "GPUs",
-            Self::NetworkPolicy => "the network policy",
-            Self::NetworkSurvey => "network checks",
-            Self::Preflight => "preflight checks",
-            Self::BalancerRoutes => "the routes and member settings of load balancers",
-            Self::AcmeChallenges => "the shared ACME account",
+            Self::CustomRoutes => {
+                message!("agent.feature-routes", "NAT gateways and routes through instances")
+            }
+            Self::LoadBalancers => message!("quota.load-balancers", "load balancers"),
+            Self::ModelEndpoints => message!("agent.feature-endpoints", "model endpoints"),
+            Self::Gpus => message!("quota.gpus", "GPUs"),
+            Self::NetworkPolicy => message!("agent.feature-policy", "the network policy"),
+            Self::NetworkSurvey => message!("agent.feature-checks", "network checks"),
+            Self::Preflight => message!("agent.feature-preflight", "preflight checks"),
+            Self::BalancerRoutes => {
+                message!("agent.feature-balancer-routes", "the routes and member settings of load balancers")
+            }
+            Self::AcmeChallenges => message!("agent.feature-shared-acme", "the shared ACME account"),
         }
     }
 

@@ -56,7 +56,13 @@ impl RecordedAnswer {
             }
             Ok(Answer::Accepted) => Some(RecordedAnswer::Accepted),
             Ok(Answer::Done) => None,
-            Err(refusal) => Some(RecordedAnswer::Refused(refusal.clone())),
+            Err(refusal) => {
+                // Only the text is stored, so ids need no cluster version.
+                Some(RecordedAnswer::Refused(Refusal {
+                    detail: refusal.detail.as_str().into(),
+                    ..refusal.clone()
+                }))
+            }
         }
     }
 }
@@ -71,7 +77,8 @@ impl State {
                 Some(object) if object.uid == *uid => {
                     Ok(Answer::Put { created: *created, object: object.clone() })
                 }
-                _ => Err(Refusal::conflict(format!(
+                _ => Err(Refusal::conflict(message!(
+                    "resource.deleted-since-write",
                     "{urn} was written by this request and has been deleted since"
                 ))),
             },

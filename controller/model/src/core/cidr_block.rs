@@ -4,13 +4,12 @@
 //! callers.
 
 use std::fmt;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use rempart_api::catalogue::AddressPoolSpec;
 use rempart_api::network::{Cidr, IpVersion};
 
+use super::message::Message;
 use super::object::BlocksDetail;
 
 /// Width of an address in bits.
@@ -40,9 +39,11 @@ impl CidrBlock {
     ///
     /// # Errors
     /// Returns a message for the user if the text is invalid.
-    pub(crate) fn parse(version: IpVersion, text: &str) -> Result<CidrBlock, String> {
+    pub(crate) fn parse(version: IpVersion, text: &str) -> Result<CidrBlock, Message> {
         let truncated: String = text.chars().take(43).collect();
-        let bad = || format!("{truncated:?} is not a CIDR block such as 10.0.0.0/16 or fd00:1::/56");
+        let bad = || {
+            message!("cidr.invalid", "{truncated:?} is not a CIDR block such as 10.0.0.0/16 or fd00:1::/56")
+        };
         if text.len() > 43 {
             return Err(bad());
         }
@@ -55,17 +56,21 @@ impl CidrBlock {
             IpVersion::V4 => address.parse::<Ipv4Addr>().ok().map(|address| u128::from(address.to_bits())),
             IpVersion::V6 => address.parse::<Ipv6Addr>().ok().map(Ipv6Addr::to_bits),
         };
-        let first =
-            first.ok_or_else(|| format!("{truncated:?} does not contain a valid {version} address"))?;
+        let first = first.ok_or_else(|| {
+            message!("cidr.invalid-address", "{truncated:?} does not contain a valid {version} address")
+        })?;
         let block = CidrBlock { version, first, length };
         if first & block.host_bits() != 0 {
-            return Err(format!("{truncated:?} has host bits set; use the first address of the block"));
+            return Err(message!(
+                "cidr.host-bits-set",
+                "{truncated:?} has host bits set; use the first address of the block"
+            ));
         }
         Ok(block)
     }
 
     /// Parses a block of either IP version.
-    pub(crate) fn parse_any(text: &str) -> Result<CidrBlock, String> {
+    pub(crate) fn parse_any(text: &str) -> Result<CidrBlock, Message> {
         let version = if text.contains(':') { IpVersion::V6 } else { IpVersion::V4 };
         CidrBlock::parse(version, text)
     }
@@ -151,10 +156,10 @@ pub(crate) fn address_of(version: IpVersion, number: u128) -> IpAddr {
 ///
 /// # Errors
 /// Returns a message for the user if the text is invalid.
-pub(crate) fn parse_address(text: &str) -> Result<IpAddr, String> {
+pub(crate) fn parse_address(text: &str) -> Result<IpAddr, Message> {
     let truncated: String = text.chars().take(43).collect();
     let address = if text.len() <= 39 { text.parse().ok() } else { None };
-    address.ok_or_else(|| format!("{truncated:?} is not an IPv4 or IPv6 address"))
+    address.ok_or_else(|| message!("cidr.invalid-ip", "{truncated:?} is not an IPv4 or IPv6 address"))
 }
 
 /// Both IP versions, in display order.

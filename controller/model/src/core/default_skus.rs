@@ -74,7 +74,10 @@ pub(crate) fn check(put: &PutCommand, faults: &mut Vec<FieldError>) {
     if let Some(value) =
         put.extensions.get(DEFAULT).filter(|value| !["true", "false"].contains(&value.as_str()))
     {
-        faults.push(FieldError::extension(DEFAULT, format!("must be \"true\" or \"false\"; got {value:?}")));
+        faults.push(FieldError::extension(
+            DEFAULT,
+            message!("field.boolean-string", "must be \"true\" or \"false\"; got {value:?}"),
+        ));
     }
 }
 

@@ -3,12 +3,14 @@
 use rempart_api::fleet::HostState;
 use rempart_api::{Kind, Timestamp, Urn};
 
+use super::message::Message;
 use super::object::{Detail, Failure, Object};
 use super::state::State;
 use super::state::queries::host_state;
 
 /// Next-step suffix for a host failure.
-pub(crate) const RETRY_SUFFIX: &str = " The operation is retried automatically.";
+pub(crate) const RETRY_SUFFIX: Message =
+    message!("status.retrying", " The operation is retried automatically.");
 
 /// An explanation, with a message for each audience.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,14 +18,20 @@ pub struct Explanation {
     /// Stable identifier, as in SECA's `reason`.
     pub reason: String,
     /// For the tenant: nothing about hosts.
-    pub tenant: String,
+    pub tenant: Message,
     /// For operators: the tenant's information plus the details.
-    pub operator: String,
+    pub operator: Message,
 }
 
 impl Explanation {
-    pub(crate) fn new(reason: &str, tenant: impl Into<String>, operator: impl Into<String>) -> Explanation {
+    pub(crate) fn new(reason: &str, tenant: impl Into<Message>, operator: impl Into<Message>) -> Explanation {
         Explanation { reason: reason.to_owned(), tenant: tenant.into(), operator: operator.into() }
+    }
+
+    /// Creates an explanation that is the same for tenants and operators.
+    pub(crate) fn shared(reason: &str, message: impl Into<Message>) -> Explanation {
+        let message = message.into();
+        Explanation::new(reason, &message, &message)
     }
 }
 
@@ -40,10 +48,16 @@ pub(crate) trait FleetCauses {
 pub(crate) fn explain_deletion(state: &State, object: &Object) -> Option<Explanation> {
     let left = object.is_deleting().then(|| state.child_count(&object.urn))?;
     let (reason, message) = match state.referrers(&object.urn).next().filter(|_| left == 0) {
-        Some(user) => ("InUse", format!("Deletion is waiting for {} to be deleted.", user.urn)),
-        None => ("ChildrenRemain", format!("Waiting for {left} contained resources to be deleted.")),
+        Some(user) => (
+            "InUse",
+            message!("status.waits-for-dependent", "Deletion is waiting for {} to be deleted.", user.urn),
+        ),
+        None => (
+            "ChildrenRemain",
+            message!("status.waits-for-children", "Waiting for {left} contained resources to be deleted."),
+        ),
     };
-    Some(Explanation::new(reason, message.clone(), message))
+    Some(Explanation::shared(reason, message))
 }
 
 /// Returns the start of a condition, to the second, as the end of a sentence.
@@ -53,16 +67,16 @@ pub(crate) fn since(at: Option<Timestamp>) -> String {
 }
 
 /// Explains a failure that a host reported.
-pub(crate) fn explain_failure(host: &str, failure: &Failure, suffix: &str) -> Explanation {
+pub(crate) fn explain_failure(host: &str, failure: &Failure, suffix: Message) -> Explanation {
     // Some host messages already mention the retry.
     let mentions_retry = ["retrying.", "again."].iter().any(|end| failure.message.ends_with(end));
-    let suffix = if mentions_retry || failure.awaits_key() { "" } else { suffix };
+    let suffix = if mentions_retry || failure.awaits_key() { Message::default() } else { suffix };
     let message = failure.message.trim_end_matches('.');
     let operator = match failure.detail.as_str() {
         "" => format!("{message}. On host {host}."),
         detail => format!("{message}. Details on host {host}: {detail}"),
     };
-    Explanation::new(&failure.reason, format!("{message}.{suffix}"), operator)
+    Explanation::new(&failure.reason, message!(_, "{message}.{suffix}"), operator)
 }
 
 /// Explains a host problem for an object bound to that host.
@@ -72,15 +86,19 @@ pub(crate) fn explain_host_problem(state: &State, host: &str) -> Option<Explanat
     match host_state(object, detail) {
         HostState::Revoked => Some(Explanation::new(
             "HostRevoked",
-            "The host of this resource was taken out of service. The state of its guests is unknown; they will not be \
-             restarted, and their public IPs are withdrawn. Contact your operator.",
+            message!(
+                "host.revoked",
+                "The host of this resource was taken out of service. The state of its guests is unknown; they will not be \
+             restarted, and their public IPs are withdrawn. Contact your operator."
+            ),
             format!("Host {host} was revoked; its agent is rejected until it enrols again."),
         )),
         HostState::Unreachable => {
             let when = since(detail.since);
             Some(Explanation::new(
                 "HostUnreachable",
-                format!(
+                message!(
+                    "host.unreachable",
                     "The host of this resource has been unreachable{when}. Its guests may be running or down: the state shown \
                      is the last one reported. Pending changes are applied when the host is back. If your service is down, \
                      contact your operator."
@@ -95,7 +113,8 @@ pub(crate) fn explain_host_problem(state: &State, host: &str) -> Option<Explanat
             let when = since(health.since);
             Some(Explanation::new(
                 "HypervisorUnavailable",
-                format!(
+                message!(
+                    "host.hypervisor-down",
                     "The hypervisor on the host of this resource has not responded{when}. A running guest normally keeps \
                      running, but this cannot be confirmed. Pending changes are applied when the hypervisor is back. If your \
                      service is down, contact your operator."

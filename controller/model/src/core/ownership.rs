@@ -91,7 +91,11 @@ impl Object {
     /// Refuses a request that would change or use this resource, if it is a part of a managed service.
     pub(crate) fn check_unmanaged(&self) -> Result<(), Refusal> {
         let Some(manager) = self.manager() else { return Ok(()) };
-        let why = format!("{} is managed by {manager}; change or delete that resource instead", self.urn);
+        let why = message!(
+            "composite.managed",
+            "{} is managed by {manager}; change or delete that resource instead",
+            self.urn
+        );
         Err(Refusal::conflict(why).with_code(ErrorCode::Managed, [manager.clone()]))
     }
 
@@ -99,7 +103,11 @@ impl Object {
         if !self.is_protected() {
             return Ok(());
         }
-        let why = format!("{} has deletion protection; turn it off first (rempart unprotect)", self.urn);
+        let why = message!(
+            "workflow.protected",
+            "{} has deletion protection; turn it off first (rempart unprotect)",
+            self.urn
+        );
         Err(Refusal::conflict(why).with_code(ErrorCode::Protected, [self.urn.clone()]))
     }
 }

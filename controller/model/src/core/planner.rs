@@ -14,6 +14,7 @@ use rempart_api::{ErrorCode, Timestamp, Urn};
 use serde_json::Value;
 use uuid::Uuid;
 
+use super::message::Message;
 use crate::core::command::{BatchCommand, BatchOrigin, BatchStep, DeleteCommand, PutCommand};
 use crate::core::object::{Detail, Object};
 use crate::core::ownership;
@@ -82,7 +83,7 @@ pub struct Planner<'a> {
     pub(crate) steps: Vec<BatchStep>,
     pub(crate) expected: BTreeMap<Uuid, u64>,
     pub(crate) changes: Vec<Change>,
-    pub(crate) warnings: Vec<String>,
+    pub(crate) warnings: Vec<Message>,
 }
 
 /// The result of planning.
@@ -93,7 +94,7 @@ pub struct Planned {
     /// Its effects, for the caller.
     pub changes: Vec<Change>,
     /// Deviations from the request.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Message>,
 }
 
 impl<'a> Planner<'a> {
@@ -226,7 +227,8 @@ impl<'a> Planner<'a> {
         let lacks_label = put.labels.iter().any(|(key, value)| existing.labels.get(key) != Some(value));
         let metadata = source.or(lacks_label.then_some("labels")).map(str::to_owned);
         if let Some(field) = first_difference(&self.state, &put.urn, &put.spec, &spec).or(metadata) {
-            let why = format!(
+            let why = message!(
+                "workflow.exists-and-differs",
                 "{} already exists and differs from the request in {field}; choose another name, or delete it first",
                 put.urn
             );
@@ -302,7 +304,7 @@ impl<'a> Planner<'a> {
         self.changes.push(Change::new(ChangeAction::Keep, urn.clone(), Some(reason)));
     }
 
-    pub(crate) fn warn(&mut self, warning: String) {
+    pub(crate) fn warn(&mut self, warning: Message) {
         self.warnings.push(warning);
     }
 }

@@ -3,6 +3,8 @@
 use rempart_api::{ErrorCode, ProblemSource, Urn};
 use serde::{Deserialize, Serialize};
 
+use super::message::Message;
+
 /// The class of a refusal. The HTTP layer maps it to a status code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -28,7 +30,8 @@ pub struct Refusal {
     /// Class.
     pub class: RefusalClass,
     /// The message: object, cause and next step.
-    pub detail: String,
+    #[serde(flatten, with = "detail")]
+    pub detail: Message,
     /// Fields at fault.
     pub sources: Vec<ProblemSource>,
     /// The cause, if callers may need to recognise it.
@@ -37,6 +40,30 @@ pub struct Refusal {
     /// The resources that `code` describes.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub resources: Vec<Urn>,
+}
+
+/// Writes a message as `detail` and `detailId`, for the controller that forwarded the request. Released ones ignore the id.
+mod detail {
+    use rempart_api::message::MessageId;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::Message;
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Members {
+        detail: String,
+        #[serde(skip_serializing_if = "Option::is_none", default)]
+        detail_id: Option<MessageId>,
+    }
+
+    pub(super) fn serialize<S: Serializer>(detail: &Message, serializer: S) -> Result<S::Ok, S::Error> {
+        Members { detail: detail.as_str().to_owned(), detail_id: detail.id() }.serialize(serializer)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Message, D::Error> {
+        Members::deserialize(deserializer).map(|members| Message::with_id(members.detail, members.detail_id))
+    }
 }
 
 /// Reads a code, and drops one that a later release added: codes need no cluster version.
@@ -49,13 +76,13 @@ const MAX_FAULTS: usize = 32;
 
 impl Refusal {
     /// Creates a refusal without a code or fields.
-    pub fn new(class: RefusalClass, detail: impl Into<String>) -> Refusal {
+    pub fn new(class: RefusalClass, detail: impl Into<Message>) -> Refusal {
         Refusal { class, detail: detail.into(), sources: Vec::new(), code: None, resources: Vec::new() }
     }
 
     /// Refuses a request for a resource that does not exist.
     pub fn not_found(urn: &Urn) -> Refusal {
-        Refusal::new(RefusalClass::NotFound, format!("{urn} does not exist"))
+        Refusal::new(RefusalClass::NotFound, message!("resource.not-found", "{urn} does not exist"))
             .with_code(ErrorCode::NotFound, [urn.clone()])
     }
 
@@ -70,21 +97,21 @@ impl Refusal {
         if self.sources.is_empty() {
             self
         } else {
-            Refusal { detail: format!("{urn}: {}", self.detail), ..self }
+            Refusal { detail: message!(_, "{urn}: {}", self.detail), ..self }
         }
     }
 
     /// Creates a conflict with the current state.
-    pub fn conflict(detail: impl Into<String>) -> Refusal {
+    pub fn conflict(detail: impl Into<Message>) -> Refusal {
         Refusal::new(RefusalClass::Conflict, detail)
     }
 
     /// Creates a conflict between the current state and the field at `pointer`.
-    pub(crate) fn conflict_at(pointer: impl Into<String>, why: impl Into<String>) -> Refusal {
+    pub(crate) fn conflict_at(pointer: impl Into<String>, why: impl Into<Message>) -> Refusal {
         Refusal::from_field_errors(RefusalClass::Conflict, vec![FieldError::new(pointer, why)])
     }
 
-    pub(crate) fn forbidden(detail: impl Into<String>) -> Refusal {
+    pub(crate) fn forbidden(detail: impl Into<Message>) -> Refusal {
         Refusal::new(RefusalClass::Forbidden, detail)
     }
 
@@ -97,13 +124,12 @@ impl Refusal {
     pub(crate) fn from_field_errors(class: RefusalClass, mut faults: Vec<FieldError>) -> Refusal {
         let untold = faults.len().saturating_sub(MAX_FAULTS);
         faults.truncate(MAX_FAULTS);
-        let mut detail = faults
-            .iter()
-            .map(|fault| format!("{}: {}", fault.pointer, fault.message))
-            .collect::<Vec<_>>()
-            .join("; ");
+        let mut detail = Message::join(
+            faults.iter().map(|fault| message!("field.invalid", "{}: {}", fault.pointer, fault.message)),
+            "; ",
+        );
         if untold > 0 {
-            detail.push_str(&format!("; and {untold} more"));
+            detail = message!("list.further-items", "{detail}; and {untold} more");
         }
         // One that is final takes precedence over one that ends by itself.
         let codes = faults.iter().filter_map(|fault| fault.code);
@@ -129,7 +155,10 @@ impl Refusal {
 
     /// Refuses one of several writes that the caller may not make.
     pub fn no_permission(verb: &str, urn: &Urn) -> Refusal {
-        let why = format!("you do not have permission to {verb} {urn}; ask an owner of the tenant");
+        let why = message!(
+            "workflow.no-permission",
+            "you do not have permission to {verb} {urn}; ask an owner of the tenant"
+        );
         Refusal::forbidden(why).with_code(ErrorCode::PermissionDenied, [])
     }
 }
@@ -140,14 +169,14 @@ pub struct FieldError {
     /// JSON Pointer into the request body.
     pub pointer: String,
     /// The rule, and the offending value.
-    pub message: String,
+    pub message: Message,
     code: Option<ErrorCode>,
     resources: Vec<Urn>,
 }
 
 impl FieldError {
     /// A fault at `pointer`.
-    pub fn new(pointer: impl Into<String>, why: impl Into<String>) -> FieldError {
+    pub fn new(pointer: impl Into<String>, why: impl Into<Message>) -> FieldError {
         FieldError { pointer: pointer.into(), message: why.into(), code: None, resources: Vec::new() }
     }
 
@@ -156,7 +185,7 @@ impl FieldError {
     }
 
     /// A fault in an extension.
-    pub(crate) fn extension(name: &str, why: impl Into<String>) -> FieldError {
+    pub(crate) fn extension(name: &str, why: impl Into<Message>) -> FieldError {
         FieldError::new(format!("/extensions/{}", name.replace('/', "~1")), why)
     }
 }
@@ -165,7 +194,7 @@ impl FieldError {
 pub(crate) const MAX_LISTED: usize = 5;
 
 /// Formats the first few names as a list.
-pub(crate) fn list_names(mut all: impl Iterator<Item = String>) -> String {
+pub(crate) fn list_names(mut all: impl Iterator<Item = String>) -> Message {
     let some = all.by_ref().take(MAX_LISTED).collect::<Vec<_>>().join(", ");
-    if all.next().is_some() { format!("{some} and others") } else { some }
+    if all.next().is_some() { message!("list.and-others", "{some} and others") } else { some.into() }
 }

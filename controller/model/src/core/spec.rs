@@ -16,6 +16,7 @@ use std::sync::Arc;
 use rempart_api::{Kind, Reference, Urn};
 use serde::{Deserialize, Serialize};
 
+use super::message::Message;
 use super::object::{Detail, Object};
 use super::refusal::FieldError;
 use super::state::State;
@@ -59,16 +60,20 @@ pub enum Mutability {
 }
 
 /// Message for a change to an immutable field.
-pub(crate) const IMMUTABLE: &str =
-    "cannot be changed after creation; delete and recreate the resource instead";
+pub(crate) const IMMUTABLE: Message =
+    message!("field.immutable", "cannot be changed after creation; delete and recreate the resource instead");
 
 /// Message for a change that requires the instance to be off.
-pub(crate) const IMMUTABLE_WHILE_ON: &str =
-    "can be changed only while the instance is stopped; stop it first";
+pub(crate) const IMMUTABLE_WHILE_ON: Message = message!(
+    "field.requires-instance-off",
+    "can be changed only while the instance is stopped; stop it first"
+);
 
 /// Message for a change to an address that a NIC uses.
-pub(crate) const IMMUTABLE_WHILE_ATTACHED: &str =
-    "cannot be changed while a NIC uses it; detach it from the NIC first";
+pub(crate) const IMMUTABLE_WHILE_ATTACHED: Message = message!(
+    "field.requires-unattached",
+    "cannot be changed while a NIC uses it; detach it from the NIC first"
+);
 
 impl<'a> Link<'a> {
     pub(crate) fn new(
@@ -219,14 +224,20 @@ pub(crate) fn check_count(
     high: usize,
 ) {
     if !(low..=high).contains(&count) {
-        faults.push(FieldError::new(pointer, format!("must have {low} to {high} items; got {count}")));
+        faults.push(FieldError::new(
+            pointer,
+            message!("field.item-count", "must have {low} to {high} items; got {count}"),
+        ));
     }
 }
 
 /// Records a fault unless `value` is within `low..=high`.
 pub(crate) fn check_range(faults: &mut Vec<FieldError>, pointer: &str, value: u64, low: u64, high: u64) {
     if !(low..=high).contains(&value) {
-        faults.push(FieldError::new(pointer, format!("must be between {low} and {high}; got {value}")));
+        faults.push(FieldError::new(
+            pointer,
+            message!("field.out-of-range", "must be between {low} and {high}; got {value}"),
+        ));
     }
 }
 
@@ -239,7 +250,10 @@ pub(crate) fn max_subject_length(state: &State) -> usize {
 pub(crate) fn check_text(faults: &mut Vec<FieldError>, pointer: impl Into<String>, text: &str, max: usize) {
     let length = text.chars().count();
     if length == 0 || length > max {
-        faults.push(FieldError::new(pointer, format!("must have 1 to {max} characters; got {length}")));
+        faults.push(FieldError::new(
+            pointer,
+            message!("field.length", "must have 1 to {max} characters; got {length}"),
+        ));
     }
 }
 
@@ -250,7 +264,10 @@ pub(crate) fn check_zone(state: &State, faults: &mut Vec<FieldError>, pointer: &
         let truncated: String = zone.chars().take(32).collect();
         faults.push(FieldError::new(
             pointer,
-            format!("zone {truncated:?} does not exist in this region; available zones: {known}"),
+            message!(
+                "field.unknown-zone",
+                "zone {truncated:?} does not exist in this region; available zones: {known}"
+            ),
         ));
     }
 }
@@ -259,7 +276,10 @@ pub(crate) fn check_zone(state: &State, faults: &mut Vec<FieldError>, pointer: &
 pub(crate) fn check_digest(faults: &mut Vec<FieldError>, pointer: &str, digest: &str) {
     let hexadecimal = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
     if digest.len() != 64 || !digest.bytes().all(hexadecimal) {
-        faults.push(FieldError::new(pointer, "must be 64 lower-case hexadecimal digits"));
+        faults.push(FieldError::new(
+            pointer,
+            message!("field.invalid-digest", "must be 64 lower-case hexadecimal digits"),
+        ));
     }
 }
 

@@ -15,9 +15,12 @@ pub(crate) mod current_step;
 #[cfg(test)]
 mod tests;
 
+use std::sync::LazyLock;
+
 use rempart_api::{Kind, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use super::message::Message;
 use StepOwner::{Agent, Controllers, Operator, Placement};
 use TimeoutPolicy::{Fail, Report};
 pub use current_step::{CurrentStep, current_step, overdue};
@@ -107,7 +110,7 @@ pub enum TimeoutPolicy {
 }
 
 /// The definition of a step.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct StepInfo {
     /// The step described.
     pub step: Step,
@@ -124,14 +127,14 @@ pub struct StepInfo {
     /// The timeout policy.
     pub on_timeout: TimeoutPolicy,
     /// Tenant-facing description of the awaited event.
-    pub waits_for: &'static str,
+    pub waits_for: Message,
     /// Tenant-facing description of the next event.
-    pub next: &'static str,
+    pub next: Message,
     /// Rationale for the time limit.
     pub rationale: &'static str,
 }
 
-const fn row(
+fn row(
     step: Step,
     name: &'static str,
     kinds: &'static [Kind],
@@ -147,19 +150,19 @@ const fn row(
         limit_s,
         per_gib_s: 0,
         on_timeout,
-        waits_for: "",
-        next: "",
+        waits_for: Message::default(),
+        next: Message::default(),
         rationale: "",
     }
 }
 
 impl StepInfo {
-    const fn per_gib(mut self, seconds: u64) -> StepInfo {
+    fn per_gib(mut self, seconds: u64) -> StepInfo {
         self.per_gib_s = seconds;
         self
     }
 
-    const fn described(mut self, waits_for: &'static str, next: &'static str, why: &'static str) -> StepInfo {
+    fn described(mut self, waits_for: Message, next: Message, why: &'static str) -> StepInfo {
         self.waits_for = waits_for;
         self.next = next;
         self.rationale = why;
@@ -181,208 +184,223 @@ const MIGRATION: &[Kind] = &[Kind::Migration];
 const HOST: &[Kind] = &[Kind::Host];
 
 /// One row per step, in the order of [`Step`]. `docs/operating/deadlines.md` shows it.
-pub static STEPS: [StepInfo; 39] = [
+pub static STEPS: LazyLock<[StepInfo; 39]> = LazyLock::new(|| {
+    [
     row(Step::AwaitingHost, "awaiting-host", INSTANCE, Placement, 10 * MINUTE, Report).described(
-        "A host that can run the instance.",
-        "The instance is placed automatically as soon as a host can run it, even after the deadline.",
+        message!("wait.placement", "A host that can run the instance."),
+        message!("wait.placement-next", "The instance is placed automatically as soon as a host can run it, even after the deadline."),
         "Failing would not help: the instance needs free capacity",
     ),
     row(Step::PreparingVolumes, "preparing-volumes", INSTANCE, Agent, 15 * MINUTE, Fail).per_gib(60).described(
-        "Provisioning of the instance's volumes.",
-        "Once the volumes are ready, the instance is defined on its host.",
+        message!("wait.volumes", "Provisioning of the instance's volumes."),
+        message!("wait.volumes-next", "Once the volumes are ready, the instance is defined on its host."),
         "Same as materialising-volume, which it waits for",
     ),
     row(Step::DefiningGuest, "defining-guest", INSTANCE, Agent, 5 * MINUTE, Fail).described(
-        "Definition of the instance on its host.",
-        "The instance then becomes active.",
+        message!("wait.define", "Definition of the instance on its host."),
+        message!("wait.active-next", "The instance then becomes active."),
         "Takes a second; five minutes cover a restart of libvirtd and the agent",
     ),
     row(Step::ChangingGuest, "changing-guest", INSTANCE, Agent, 5 * MINUTE, Fail).described(
-        "Application of the change on the host.",
-        "The instance then becomes active again.",
+        message!("wait.update", "Application of the change on the host."),
+        message!("wait.update-next", "The instance then becomes active again."),
         "Same as defining-guest",
     ),
     row(Step::StartingGuest, "starting-guest", INSTANCE, Agent, 5 * MINUTE, Fail).described(
-        "Startup of the instance.",
-        "The instance is then active and running.",
+        message!("wait.start", "Startup of the instance."),
+        message!("wait.start-next", "The instance is then active and running."),
         "Takes seconds; five minutes cover a restart of libvirtd and the agent",
     ),
     row(Step::StoppingGuest, "stopping-guest", INSTANCE, Agent, 3 * MINUTE, Fail).described(
-        "Shutdown of the guest, requested through the ACPI power button.",
-        "If the guest has not shut down after 30 seconds, it is powered off.",
+        message!("wait.stop", "Shutdown of the guest, requested through the ACPI power button."),
+        message!("wait.stop-next", "If the guest has not shut down after 30 seconds, it is powered off."),
         "30 s for the guest, two minutes for QEMU, the rest for a busy host",
     ),
     row(Step::RestartingGuest, "restarting-guest", INSTANCE, Agent, 5 * MINUTE, Fail).described(
-        "Shutdown and restart of the guest.",
-        "If the guest has not shut down after 30 seconds, it is powered off. It is then started again.",
+        message!("wait.restart", "Shutdown and restart of the guest."),
+        message!("wait.restart-next", "If the guest has not shut down after 30 seconds, it is powered off. It is then started again."),
         "Covers stopping-guest followed by starting-guest",
     ),
     row(Step::ReturningGuest, "returning-guest", INSTANCE, Agent, 10 * MINUTE, Fail).described(
-        "Restart of the instance after a reboot of its host.",
-        "The instance is then running again.",
+        message!("wait.recover", "Restart of the instance after a reboot of its host."),
+        message!("wait.recover-next", "The instance is then running again."),
         "After a reboot, all guests of a host start at once",
     ),
     row(Step::RemovingGuest, "removing-guest", INSTANCE, Agent, 10 * MINUTE, Report).described(
-        "Power-off and removal of the instance.",
-        "The resource is deleted only after its host confirms the removal.",
+        message!("wait.remove", "Power-off and removal of the instance."),
+        message!("wait.snapshot-remove-next", "The resource is deleted only after its host confirms the removal."),
         "Only the host can confirm the removal; otherwise a guest could keep running unnoticed",
     ),
     row(Step::MaterialisingVolume, "materialising-volume", VOLUME, Agent, 15 * MINUTE, Report)
         .per_gib(60)
         .described(
-            "Provisioning of the volume: its image is downloaded to the host, and the disk is created from it.",
-            "Resources that use the volume then proceed.",
+            message!(
+                "wait.volume-create",
+                "Provisioning of the volume: its image is downloaded to the host, and the disk is created from it."
+            ),
+            message!("wait.volume-create-next", "Resources that use the volume then proceed."),
             "17 MiB/s per image, plus 15 minutes for concurrent downloads of other images",
         ),
     row(Step::GrowingVolume, "growing-volume", VOLUME, Agent, 5 * MINUTE, Fail).described(
-        "Resizing of the volume.",
-        "The volume then becomes active; a running guest sees the new size immediately.",
+        message!("wait.volume-grow", "Resizing of the volume."),
+        message!("wait.volume-grow-next", "The volume then becomes active; a running guest sees the new size immediately."),
         "Takes a second; five minutes cover a restart of libvirtd and the agent",
     ),
     row(Step::RemovingVolume, "removing-volume", VOLUME, Agent, 10 * MINUTE, Report).described(
-        "Deletion of the volume's data.",
-        "The resource is deleted only after its host confirms the removal.",
+        message!("wait.volume-remove", "Deletion of the volume's data."),
+        message!("wait.snapshot-remove-next", "The resource is deleted only after its host confirms the removal."),
         "Only the host can confirm that the data is deleted",
     ),
     row(Step::CopyingVolume, "copying-volume", IMAGE, Agent, 15 * MINUTE, Fail).per_gib(120).described(
-        "Copying of the source volume and its upload to the controllers.",
-        "The image becomes active once a majority of controllers have stored it.",
+        message!("wait.capture", "Copying of the source volume and its upload to the controllers."),
+        message!("wait.capture-next", "The image becomes active once a majority of controllers have stored it."),
         "The data is read, compressed, sent and stored by a majority: 8 MiB/s of the volume's full size",
     ),
     row(Step::AwaitingPowerOff, "awaiting-power-off", IMAGE, StepOwner::Tenant, DAY, Report).described(
-        "Shutdown of the instance that uses the source volume.",
-        "The volume is copied as soon as that instance is stopped.",
+        message!("wait.capture-power-off", "Shutdown of the instance that uses the source volume."),
+        message!("wait.capture-power-off-next", "The volume is copied as soon as that instance is stopped."),
         "Only the tenant can resolve this; a day is enough to notice",
     ),
     row(Step::Failing, "failing", &[Kind::Instance, Kind::BlockStorage, Kind::Image], Agent, HOUR, Fail)
         .described(
-            "An automatic retry of an operation that failed on the host.",
-            "The operation is retried after one second, then with increasing delays of up to one minute.",
+            message!("wait.retry", "An automatic retry of an operation that failed on the host."),
+            message!("wait.retry-next", "The operation is retried after one second, then with increasing delays of up to one minute."),
             "About 60 attempts; then an operator has to read the host's error",
         ),
     row(Step::Held, "held", &[], Controllers, HOUR, Report).described(
-        "Deletion of the resources that it contains or that use it.",
-        "The resource is deleted after the last of them.",
+        message!("wait.dependents", "Deletion of the resources that it contains or that use it."),
+        message!("wait.dependents-next", "The resource is deleted after the last of them."),
         "Each dependent resource has its own deadline; this one covers all of them",
     ),
     row(Step::WindingDownTenant, "winding-down-tenant", TENANT, Controllers, HOUR, Report).described(
-        "Deletion of the tenant's resources.",
-        "The tenant is deleted after its last resource.",
+        message!("wait.children", "Deletion of the tenant's resources."),
+        message!("wait.children-next", "The tenant is deleted after its last resource."),
         "256 objects per log entry, thousands per minute; their hosts then have to remove them",
     ),
     row(Step::SuspendingTenant, "suspending-tenant", TENANT, Controllers, 10 * MINUTE, Report).described(
-        "Power-off of the tenant's instances.",
-        "The suspension is complete once a stop has been requested for every instance.",
+        message!("wait.suspension", "Power-off of the tenant's instances."),
+        message!("wait.suspension-next", "The suspension is complete once a stop has been requested for every instance."),
         "256 instances per log entry, thousands per minute",
     ),
     row(Step::JoiningHost, "joining-host", HOST, Operator, DAY, Report).described(
-        "Enrolment of the host's agent with a join token.",
-        "The host accepts instances once its agent has connected.",
+        message!("wait.enrolment", "Enrolment of the host's agent with a join token."),
+        message!("wait.connection-next", "The host accepts instances once its agent has connected."),
         "Hosts are often created before the server is installed; after a day it may have been forgotten",
     ),
     row(Step::IntroducingHost, "introducing-host", HOST, Agent, 10 * MINUTE, Report).described(
-        "The first connection of the enrolled agent.",
-        "The host accepts instances once its agent has connected.",
+        message!("wait.first-connection", "The first connection of the enrolled agent."),
+        message!("wait.connection-next", "The host accepts instances once its agent has connected."),
         "The agent connects immediately, unless it has stopped or cannot reach the leader",
     ),
     row(Step::HostUnreachable, "host-unreachable", HOST, Operator, 15 * MINUTE, Report).described(
-        "Reconnection of the host's agent.",
-        "Pending changes are applied when the host is back. Until then, the state of its guests is unknown.",
+        message!("wait.agent", "Reconnection of the host's agent."),
+        message!("wait.agent-next", "Pending changes are applied when the host is back. Until then, the state of its guests is unknown."),
         "Longer than a host takes to reboot",
     ),
     row(Step::HypervisorAway, "hypervisor-away", HOST, Operator, 15 * MINUTE, Report).described(
-        "Recovery of the host's hypervisor.",
-        "Pending changes are applied when the hypervisor responds again. Running guests keep running.",
+        message!("wait.hypervisor", "Recovery of the host's hypervisor."),
+        message!("wait.hypervisor-next", "Pending changes are applied when the hypervisor responds again. Running guests keep running."),
         "Longer than libvirtd takes to restart",
     ),
     row(Step::HostRevoked, "host-revoked", HOST, Operator, DAY, Report).described(
-        "Action by an operator: the host was taken out of service, but resources are still bound to it.",
-        "Nothing happens automatically: either the host enrols again, or its resources are deleted and an operator releases them.",
+        message!("wait.revoked-host", "Action by an operator: the host was taken out of service, but resources are still bound to it."),
+        message!(
+            "wait.revoked-host-next",
+            "Nothing happens automatically: either the host enrols again, or its resources are deleted and an operator releases \
+             them."
+        ),
         "A host is usually repaired and enrolled again within a day, or not at all",
     ),
     row(Step::Lost, "lost", IMAGE, StepOwner::Tenant, DAY, Report).described(
-        "Deletion of the image: the data of its source volume was lost.",
-        "The image cannot be completed.",
+        message!("wait.source-lost", "Deletion of the image: the data of its source volume was lost."),
+        message!("wait.nothing-next", "The image cannot be completed."),
         "Only the tenant can resolve this; a day is enough to notice",
     ),
     row(Step::DetachingVolume, "detaching-volume", INSTANCE, StepOwner::Tenant, 10 * MINUTE, Report).described(
-        "Release of a detached volume by the guest.",
-        "The hot-unplug request is repeated until the guest complies. To force it, unmount the volume in the guest, or stop the \
-         instance.",
+        message!("wait.detach", "Release of a detached volume by the guest."),
+        message!(
+            "wait.detach-next",
+            "The hot-unplug request is repeated until the guest complies. To force it, unmount the volume in the guest, or stop the \
+             instance."
+        ),
         "A guest releases a volume within a second, unless it is still booting or ignores the request. Two minutes during a drain or migration",
     ),
     row(Step::TakingSnapshot, "taking-snapshot", SNAPSHOT, Agent, 5 * MINUTE, Fail).described(
-        "Creation of the snapshot on the host of its volumes.",
-        "It then becomes active; the guest keeps running.",
+        message!("wait.snapshot", "Creation of the snapshot on the host of its volumes."),
+        message!("wait.snapshot-next", "It then becomes active; the guest keeps running."),
         "Takes less than a second for 100 GB; five minutes cover a restart of libvirtd and the agent",
     ),
     row(Step::RestoringSnapshot, "restoring-snapshot", SNAPSHOT, Agent, 10 * MINUTE, Fail).described(
-        "Restore of the volumes from the snapshot.",
-        "The snapshot then becomes active, and the instance can be started.",
+        message!("wait.restore", "Restore of the volumes from the snapshot."),
+        message!("wait.restore-next", "The snapshot then becomes active, and the instance can be started."),
         "Same as taking-snapshot, plus time for an instance on the host that is starting or stopping",
     ),
     row(Step::RemovingSnapshot, "removing-snapshot", SNAPSHOT, Agent, 10 * MINUTE, Report).described(
-        "Removal of the snapshot by the host of its volumes.",
-        "The resource is deleted only after its host confirms the removal.",
+        message!("wait.snapshot-remove", "Removal of the snapshot by the host of its volumes."),
+        message!("wait.snapshot-remove-next", "The resource is deleted only after its host confirms the removal."),
         "Only the host can confirm the removal",
     ),
     row(Step::MakingBackup, "making-backup", BACKUP, Agent, 6 * HOUR, Fail).per_gib(60).described(
-        "Copying of the volume's data to the backup repository.",
-        "It then becomes active; the guest keeps running.",
+        message!("wait.backup", "Copying of the volume's data to the backup repository."),
+        message!("wait.snapshot-next", "It then becomes active; the guest keeps running."),
         "A host runs backups one at a time: six hours for those queued ahead, plus 17 MiB/s for this one",
     ),
     row(Step::VerifyingBackup, "verifying-backup", BACKUP, Agent, DAY, Report).per_gib(60).described(
-        "An integrity check, in which a host reads back the whole backup.",
-        "The backup can already be restored.",
+        message!("wait.backup-verify", "An integrity check, in which a host reads back the whole backup."),
+        message!("wait.backup-verify-next", "The backup can already be restored."),
         "Queued behind pending backups, which can take a whole night",
     ),
     row(Step::RemovingBackup, "removing-backup", BACKUP, Agent, DAY, Report).described(
-        "Removal of the backup from the backup repository.",
-        "The backup is then deleted.",
+        message!("wait.backup-remove", "Removal of the backup from the backup repository."),
+        message!("wait.backup-remove-next", "The backup is then deleted."),
         "Queued behind pending backups, which can take a whole night",
     ),
     row(Step::AwaitingKey, "awaiting-key", &[Kind::Instance, Kind::BlockStorage], StepOwner::Tenant, DAY, Report)
         .described(
-            "The encryption key of a volume, which only the tenant has.",
-            "The operation continues as soon as the volume is unlocked.",
+            message!("volume.waiting-for-key", "The encryption key of a volume, which only the tenant has."),
+            message!("volume.after-key", "The operation continues as soon as the volume is unlocked."),
             "Only the tenant can resolve this; a day is enough to notice",
         ),
     row(Step::AwaitingMigration, "awaiting-migration", &[], Controllers, 6 * HOUR, Report).described(
-        "The move of an instance or volume to another host.",
-        "The request is carried out when the move has ended.",
+        message!("wait.migration", "The move of an instance or volume to another host."),
+        message!("wait.migration-next", "The request is carried out when the move has ended."),
         "The migration has its own deadlines; this one covers a few attempts",
     ),
     row(Step::PreparingMigration, "preparing-migration", MIGRATION, Agent, 6 * HOUR, Report).described(
-        "Readiness of both hosts, and the end of other work on the resource.",
-        "The transfer then begins.",
+        message!("wait.migration-prepare", "Readiness of both hosts, and the end of other work on the resource."),
+        message!("wait.migration-prepare-next", "The transfer then begins."),
         "A migration may be queued behind others, or behind a backup. Its other waits make it fail within minutes",
     ),
     row(Step::Transferring, "transferring", MIGRATION, Agent, 15 * MINUTE, Report).per_gib(120).described(
-        "Transfer of volumes and memory to the target host.",
-        "The source host then hands the resource over. Until then, the migration can be cancelled.",
+        message!("wait.migration-transfer", "Transfer of volumes and memory to the target host."),
+        message!(
+            "wait.migration-transfer-next",
+            "The source host then hands the resource over. Until then, the migration can be cancelled."
+        ),
         "8 MiB/s of the volumes' full size and the guest's memory",
     ),
     row(Step::FinishingMigration, "finishing-migration", MIGRATION, Agent, 15 * MINUTE, Report).described(
-        "Confirmation by the host that has the resource, and deletion of the other host's copy.",
-        "The migration is then finished.",
+        message!("wait.migration-finish", "Confirmation by the host that has the resource, and deletion of the other host's copy."),
+        message!("wait.migration-finish-next", "The migration is then finished."),
         "Longer than a host takes to reboot",
     ),
     row(Step::DownloadingModel, "downloading-model", &[Kind::Model], Controllers, 6 * HOUR, Report).described(
-        "Download of the model from its hub, after any earlier downloads.",
-        "The model becomes active once a majority of controllers have stored it.",
+        message!("wait.model-download", "Download of the model from its hub, after any earlier downloads."),
+        message!("next.model-stored", "The model becomes active once a majority of controllers have stored it."),
         "100 GB at 5 MB/s; a download that stops fails by itself",
     ),
     row(Step::UploadingModel, "uploading-model", &[Kind::Model], Operator, 6 * HOUR, Report).described(
-        "Upload of the model's file by an operator.",
-        "The model becomes active once a majority of controllers have stored it.",
+        message!("wait.model-upload", "Upload of the model's file by an operator."),
+        message!("next.model-stored", "The model becomes active once a majority of controllers have stored it."),
         "Same as downloading-model",
     ),
     row(Step::DownloadingImage, "downloading-image", IMAGE, Controllers, 6 * HOUR, Report).described(
-        "Download of the image's file, after any earlier downloads of its tenant.",
-        "The image gets that content once a majority of controllers have stored it.",
+        message!("wait.image-download", "Download of the image's file, after any earlier downloads of its tenant."),
+        message!("next.image-download", "The image gets that content once a majority of controllers have stored it."),
         "Same as downloading-model",
     ),
-];
+]
+});
 
 impl Step {
     /// Returns the step's row in [`STEPS`].

@@ -216,9 +216,10 @@ impl Tx {
     pub(crate) fn check_fresh(&self, uid: Uuid) -> Result<(), Refusal> {
         match self.state.by_uid(uid) {
             None => Ok(()),
-            Some(_) => {
-                Err(Refusal::conflict("the identifier generated for this resource is in use; try again"))
-            }
+            Some(_) => Err(Refusal::conflict(message!(
+                "resource.id-collision",
+                "the identifier generated for this resource is in use; try again"
+            ))),
         }
     }
 
@@ -287,10 +288,14 @@ impl Tx {
         match tenant.filter(|tenant| tenant.is_deleting()).or_else(|| self.state.get(&parent)) {
             None => Err(Refusal::new(
                 RefusalClass::ParentNotFound,
-                format!("{parent} does not exist; create it before what is in it"),
+                message!(
+                    "resource.parent-not-found",
+                    "{parent} does not exist; create it before what is in it"
+                ),
             )
             .with_code(ErrorCode::ParentNotFound, [parent.clone()])),
-            Some(parent) if parent.is_deleting() => Err(Refusal::conflict(format!(
+            Some(parent) if parent.is_deleting() => Err(Refusal::conflict(message!(
+                "resource.parent-deleting",
                 "{} is being deleted; no resources can be created in it",
                 parent.urn
             ))),
@@ -322,10 +327,12 @@ pub(crate) fn check_version(object: &Object, expected: Option<u64>) -> Result<()
         Some(expected) if expected != object.resource_version && !planted("precondition-skipped") => {
             Err(Refusal::new(
                 RefusalClass::PreconditionFailed,
-                format!(
+                message!(
+                    "resource.version-conflict",
                     "{} is at version {}, but the request expects version {expected}; read the resource again and reapply your \
                      change",
-                    object.urn, object.resource_version
+                    object.urn,
+                    object.resource_version
                 ),
             ))
         }

@@ -5,6 +5,7 @@ use uuid::Uuid;
 
 use crate::core::conflicts::{Activity, Conflict, Decision, Operation};
 use crate::core::explanation::Explanation;
+use crate::core::message::Message;
 use crate::core::object::{Detail, Object};
 use crate::core::state::State;
 
@@ -14,8 +15,8 @@ pub(super) fn add_awaited_activity(state: &State, object: &Object, mut why: Expl
     let subjects = subjects.into_iter().filter_map(|uid| state.by_uid(uid));
     let mut awaited = subjects.flat_map(|subject| state.conflicts(operation, subject, Decision::Wait));
     if let Some(sentence) = awaited.find_map(describe) {
-        why.tenant = format!("{} {sentence}", why.tenant);
-        why.operator = format!("{} {sentence}", why.operator);
+        why.tenant = message!(_, "{} {sentence}", why.tenant);
+        why.operator = message!(_, "{} {sentence}", why.operator);
     }
     why
 }
@@ -39,14 +40,18 @@ fn pending_operation(object: &Object) -> Option<(Operation, Vec<Uuid>)> {
 }
 
 /// Describes the waits that the resource's own explanation does not mention.
-fn describe(Conflict { activity, busy, cause, .. }: Conflict<'_>) -> Option<String> {
+fn describe(Conflict { activity, busy, cause, .. }: Conflict<'_>) -> Option<Message> {
     match activity {
-        Activity::Transferring => {
-            Some(format!("The request waits until volume {} has moved to another host.", busy.urn.name()))
-        }
-        Activity::RestoringSnapshot => {
-            Some(format!("The request waits until snapshot {} has been restored.", cause.urn.name()))
-        }
+        Activity::Transferring => Some(message!(
+            "conflict.awaits-transfer",
+            "The request waits until volume {} has moved to another host.",
+            busy.urn.name()
+        )),
+        Activity::RestoringSnapshot => Some(message!(
+            "conflict.awaits-restore",
+            "The request waits until snapshot {} has been restored.",
+            cause.urn.name()
+        )),
         _ => None,
     }
 }

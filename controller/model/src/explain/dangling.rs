@@ -3,6 +3,7 @@
 //! Computed on display, so the explanation disappears once a resource of that name exists again.
 
 use crate::core::explanation::Explanation;
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::spec::LinkStrength;
 use crate::core::state::State;
@@ -21,16 +22,20 @@ pub(super) fn explain(state: &State, object: &Object) -> Option<Explanation> {
         })
         .filter_map(|link| {
             let target = state.target(object, link).ok()?;
-            state.get(&target).is_none().then(|| format!("{}: {target} does not exist", link.pointer))
+            state
+                .get(&target)
+                .is_none()
+                .then(|| message!("status.dangling-reference", "{}: {target} does not exist", link.pointer))
         });
     let some: Vec<_> = dangling.by_ref().take(MAX_LISTED).collect();
     if some.is_empty() {
         return None;
     }
     let more = if dangling.next().is_some() { "; and more" } else { "" };
-    let message = format!(
+    let message = message!(
+        "status.dangling-reference-hint",
         "{}{more}. The reference takes effect again once a resource with that name exists.",
-        some.join("; ")
+        Message::join(some, "; ")
     );
-    Some(Explanation::new("ReferenceLost", message.clone(), message))
+    Some(Explanation::shared("ReferenceLost", message))
 }

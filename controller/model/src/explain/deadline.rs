@@ -12,20 +12,19 @@ const OVERDUE: &str = "Overdue";
 /// Extends `why` with the overdue notice.
 pub(super) fn explain(object: &Object, overdue: &Overdue, why: Option<Explanation>) -> Explanation {
     let info = overdue.step.info();
-    let base = why.unwrap_or_else(|| Explanation::new("", info.waits_for, info.waits_for));
+    let base = why.unwrap_or_else(|| Explanation::shared("", &info.waits_for));
     let reason =
         if base.reason.is_empty() { OVERDUE.to_owned() } else { format!("{}:{OVERDUE}", base.reason) };
     let allowed = format_duration(overdue.after_s);
     let notice = if object.status.state == Phase::Error && overdue.step.has_failed() {
-        format!(
+        message!(
+            "status.deadline-missed",
             "The operation did not complete within {allowed}. It continues automatically and can still succeed."
         )
     } else {
-        format!("This is taking longer than expected ({allowed}).")
+        message!("status.slow", "This is taking longer than expected ({allowed}).")
     };
-    let both =
-        |message: &str| if message.is_empty() { notice.clone() } else { format!("{message} {notice}") };
-    Explanation::new(&reason, both(&base.tenant), both(&base.operator))
+    Explanation::new(&reason, base.tenant.followed_by(&notice), base.operator.followed_by(notice))
 }
 
 /// Formats a duration: "10 minutes", "90 seconds", "24 hours".

@@ -8,7 +8,7 @@ use crate::fixture::*;
 /// Returns the reason, tenant message and operator message for `vm`.
 fn explained(world: &World) -> (String, String, String) {
     let why = world.explanation(&instance("vm")).unwrap();
-    (why.reason, why.tenant, why.operator)
+    (why.reason, why.tenant.into(), why.operator.into())
 }
 
 #[test]

@@ -138,14 +138,15 @@ impl State {
             return refusal;
         }
         let hosts = list_names(hosts.into_iter().map(str::to_owned));
-        Refusal { detail: format!("{}; the hosts are {hosts}", refusal.detail), ..refusal }
+        Refusal { detail: message!("agent.hosts", "{}; the hosts are {hosts}", refusal.detail), ..refusal }
     }
 }
 
 fn refusal(feature: AgentFeature, instances: &BTreeMap<&str, &Urn>) -> Refusal {
     let (noun, release) = (feature.noun(), feature.release());
     let example = instances.values().next().map(|urn| urn.name()).unwrap_or_default();
-    let why = format!(
+    let why = message!(
+        "agent.refused",
         "this affects instances such as {example}, whose hosts have an agent that is too old for {noun}; an operator must first \
          upgrade those agents to {release} or later"
     );
@@ -171,11 +172,15 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
 
 fn explain_gap(instance: &Object, host: &str, feature: AgentFeature) -> Explanation {
     let (name, noun, release) = (instance.urn.name(), feature.noun(), feature.release());
-    let cause = format!("Instance {name} cannot use {noun}, because the agent on its host is too old.");
+    let cause =
+        message!("agent.gap", "Instance {name} cannot use {noun}, because the agent on its host is too old.");
     Explanation::new(
         "AgentTooOld",
-        format!("{cause} Ask your operator to upgrade it."),
-        format!("{cause} Upgrade the agent on {host} to {release} or later."),
+        cause.followed_by(message!("agent.gap-tenant", "Ask your operator to upgrade it.")),
+        cause.followed_by(message!(
+            "agent.gap-operator",
+            "Upgrade the agent on {host} to {release} or later."
+        )),
     )
 }
 

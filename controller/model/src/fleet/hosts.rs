@@ -255,17 +255,23 @@ impl Tx {
         let noun = |count, noun| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
         if self.state.core.version >= ClusterVersion::WITH_SAFE_DRAINS {
             let next = match self.state.host_detail(host).is_some_and(|host| host.reachable) {
-                true => format!("move them to other hosts first: rempart host drain {host}"),
-                false => format!(
+                true => message!(
+                    "drain.before-removal",
+                    "move them to other hosts first: rempart host drain {host}"
+                ),
+                false => message!(
+                    "drain.recover-before-removal",
                     "if the host will not come back, preview their recovery: rempart host recover {host} --dry-run"
                 ),
             };
             let (instances, volumes) = (noun(instances, "instance"), noun(volumes, "volume"));
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "drain.host-not-empty",
                 "host {host} still has {instances} and {volumes}; {next}"
             )));
         }
-        Err(Refusal::conflict(format!(
+        Err(Refusal::conflict(message!(
+            "host.not-empty",
             "host {host} still has {} and {}; cordon it, have them deleted, and delete the host once its agent has confirmed \
              their removal",
             noun(instances, "instance"),

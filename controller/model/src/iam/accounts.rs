@@ -21,7 +21,11 @@ impl SpecRules for ServiceAccountSpec {
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if self.keys.len() > MAX_KEYS {
-            let why = format!("must have at most {MAX_KEYS} keys; got {}", self.keys.len());
+            let why = message!(
+                "account.too-many-keys",
+                "must have at most {MAX_KEYS} keys; got {}",
+                self.keys.len()
+            );
             faults.push(FieldError::new("/spec/keys", why));
         }
         let mut seen = BTreeSet::new();
@@ -29,17 +33,23 @@ impl SpecRules for ServiceAccountSpec {
             let at = |field: &str| format!("/spec/keys/{position}/{field}");
             check_text(faults, at("kid"), &key.kid, 64);
             if !seen.insert(&key.kid) {
-                faults.push(FieldError::new(at("kid"), "must be unique among the keys of this account"));
+                faults.push(FieldError::new(
+                    at("kid"),
+                    message!("account.duplicate-key", "must be unique among the keys of this account"),
+                ));
             }
             if key.kty != "OKP" {
-                faults.push(FieldError::new(at("kty"), "must be \"OKP\""));
+                faults.push(FieldError::new(at("kty"), message!("account.key-type", "must be \"OKP\"")));
             }
             if key.crv != "Ed25519" {
-                faults.push(FieldError::new(at("crv"), "must be \"Ed25519\""));
+                faults.push(FieldError::new(at("crv"), message!("account.key-curve", "must be \"Ed25519\"")));
             }
             let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
             if key.x.len() != KEY_CHARACTERS || !key.x.bytes().all(legal) {
-                let why = format!("must be the 32-byte public key as {KEY_CHARACTERS} base64url characters");
+                let why = message!(
+                    "account.key-length",
+                    "must be the 32-byte public key as {KEY_CHARACTERS} base64url characters"
+                );
                 faults.push(FieldError::new(at("x"), why));
             }
         }

@@ -22,7 +22,8 @@ use crate::core::tx::{CREATED_PHASES, Tx};
 /// Refuses writes to system roles, which are the same in every tenant.
 pub(crate) fn check_no_system_role(urn: &Urn) -> Result<(), Refusal> {
     if urn.kind() == Kind::Role && urn.name().starts_with(SYSTEM_PREFIX) {
-        return Err(Refusal::forbidden(format!(
+        return Err(Refusal::forbidden(message!(
+            "role.reserved-prefix",
             "{urn}: role names that start with {SYSTEM_PREFIX} are reserved for built-in roles; choose another name"
         )));
     }
@@ -36,7 +37,8 @@ fn check_own_tenant(tenant: &str, assignment: &RoleAssignmentSpec) -> Result<(),
         for (index, name) in scope.tenants.iter().flatten().enumerate() {
             if name != tenant {
                 let truncated: String = name.chars().take(64).collect();
-                let why = format!(
+                let why = message!(
+                    "role.scope-outside-tenant",
                     "a role assignment can apply only to its own tenant, {tenant}; got {truncated:?}"
                 );
                 faults.push(FieldError::new(format!("/spec/scopes/{position}/tenants/{index}"), why));
@@ -66,7 +68,8 @@ impl Tx {
         }
         if put.urn.tenant() == SHARED_TENANT {
             return match put.urn.kind() {
-                Kind::Role | Kind::RoleAssignment => Err(Refusal::forbidden(format!(
+                Kind::Role | Kind::RoleAssignment => Err(Refusal::forbidden(message!(
+                    "role.shared-tenant",
                     "tenant {SHARED_TENANT} cannot have roles: its catalogue is readable by everyone and writable by operators"
                 ))),
                 _ => Ok(()),
@@ -89,7 +92,8 @@ impl Tx {
             _ => None,
         };
         if let Some(missing) = missing {
-            return Err(Refusal::forbidden(format!(
+            return Err(Refusal::forbidden(message!(
+                "role.escalation",
                 "{}: you cannot grant permissions that you do not have: {missing}",
                 put.urn
             )));
@@ -108,7 +112,8 @@ impl Tx {
             let known = known.contains(subject) || subject == ALL_SUBJECTS;
             if !known && !self.state.is_account(tenant, subject) {
                 let truncated: String = subject.chars().take(128).collect();
-                let why = format!(
+                let why = message!(
+                    "role.unknown-subject",
                     "{truncated:?} is not an allowed subject of tenant {tenant}; ask the operator to add it to the tenant's subjects"
                 );
                 faults.push(FieldError::new(format!("/spec/subs/{position}"), why));
@@ -163,7 +168,8 @@ impl Tx {
                 _ => (VerbSet::GET, "get"),
             };
             if !self.state.is_allowed(&self.actor, target, verbs) {
-                return Err(Refusal::forbidden(format!(
+                return Err(Refusal::forbidden(message!(
+                    "role.reference-denied",
                     "{}: you do not have permission to use {target} ({verb})",
                     link.pointer
                 )));

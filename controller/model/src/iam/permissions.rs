@@ -14,6 +14,7 @@ use std::sync::Arc;
 use rempart_api::authorization::{RoleAssignmentSpec, RoleScope};
 use rempart_api::{Kind, Provider, Urn};
 
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::spec::Spec;
 use crate::core::state::State;
@@ -90,13 +91,16 @@ impl State {
         grantor: &str,
         tenant: &str,
         assignment: &RoleAssignmentSpec,
-    ) -> Option<String> {
+    ) -> Option<Message> {
         if self.owns(tenant, grantor) {
             return None;
         }
         if let Some(missing) = assignment.roles.iter().find(|role| !self.has_role(tenant, role)) {
             let truncated: String = missing.chars().take(64).collect();
-            return Some(format!("role {truncated} does not exist and could later grant any permission"));
+            return Some(message!(
+                "role.missing",
+                "role {truncated} does not exist and could later grant any permission"
+            ));
         }
         let everywhere = [None];
         for scope in &assignment.scopes {
@@ -108,7 +112,7 @@ impl State {
                 if let Some(missing) =
                     self.missing_permission(grantor, tenant, &workspaces, self.role_permissions(tenant, role))
                 {
-                    return Some(format!("role {role}: {missing}"));
+                    return Some(message!("role.missing-permission", "role {role}: {missing}"));
                 }
             }
         }
@@ -122,7 +126,7 @@ impl State {
         tenant: &str,
         workspaces: &[Option<&str>],
         permissions: &Permissions,
-    ) -> Option<String> {
+    ) -> Option<Message> {
         for (provider, resource, verbs) in permissions.all() {
             for workspace in workspaces {
                 let global = provider == Provider::Authorization;
@@ -134,7 +138,7 @@ impl State {
                     names.push(format!("{resource}/*"));
                 }
                 if !self.holds(grantor, access, provider, &names, verbs) {
-                    return Some(format!("{} on {resource}", provider.name()));
+                    return Some(message!("role.verb-on-resource", "{} on {resource}", provider.name()));
                 }
             }
         }
@@ -153,10 +157,10 @@ impl State {
 
     /// Returns the first permission that the named service account holds and `giver` lacks. Setting an account's keys allows
     /// impersonating it.
-    pub(crate) fn missing_for_account(&self, grantor: &str, tenant: &str, name: &str) -> Option<String> {
+    pub(crate) fn missing_for_account(&self, grantor: &str, tenant: &str, name: &str) -> Option<Message> {
         let account = account_subject(tenant, name);
         if self.owns(tenant, &account) && !self.owns(tenant, grantor) {
-            return Some(format!("{account} owns tenant {tenant}"));
+            return Some(message!("role.tenant-owner", "{account} owns tenant {tenant}"));
         }
         self.direct_assignments(tenant, &account, None)
             .find_map(|assignment| self.missing_for_assignment(grantor, tenant, assignment))

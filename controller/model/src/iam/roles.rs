@@ -25,8 +25,10 @@ impl SpecRules for RoleSpec {
         }
         let patterns = Permissions::compile(self).patterns();
         if patterns > MAX_PATTERNS {
-            let why =
-                format!("must have at most {MAX_PATTERNS} distinct resources that contain *; got {patterns}");
+            let why = message!(
+                "role.too-many-wildcards",
+                "must have at most {MAX_PATTERNS} distinct resources that contain *; got {patterns}"
+            );
             faults.push(FieldError::new("/spec/permissions", why));
         }
     }
@@ -41,7 +43,11 @@ fn check_permission(state: &State, faults: &mut Vec<FieldError>, pointer: &str, 
         let truncated: String = permission.provider.chars().take(64).collect();
         faults.push(FieldError::new(
             at,
-            format!("{truncated:?} is not a supported provider; supported providers: {}", offered.join(", ")),
+            message!(
+                "role.unknown-provider",
+                "{truncated:?} is not a supported provider; supported providers: {}",
+                offered.join(", ")
+            ),
         ));
     }
     let at = format!("{pointer}/resources");
@@ -54,7 +60,8 @@ fn check_permission(state: &State, faults: &mut Vec<FieldError>, pointer: &str, 
     for (position, verb) in permission.verb.iter().enumerate() {
         if VerbSet::read(verb).is_none() {
             let truncated: String = verb.chars().take(16).collect();
-            let why = format!(
+            let why = message!(
+                "role.unknown-verb",
                 "{truncated:?} is not a valid verb; use get, list, put, delete, post, post.start, post.stop, post.restart or *"
             );
             faults.push(FieldError::new(format!("{at}/{position}"), why));
@@ -74,7 +81,10 @@ impl SpecRules for RoleAssignmentSpec {
         for (position, subject) in self.subs.iter().enumerate() {
             check_text(faults, format!("/spec/subs/{position}"), subject, max_subject_length(state));
             if subject != "*" && is_pattern(subject) {
-                let why = "must be an exact subject, or * for all subjects known to the tenant";
+                let why = message!(
+                    "role.partial-subject",
+                    "must be an exact subject, or * for all subjects known to the tenant"
+                );
                 faults.push(FieldError::new(format!("/spec/subs/{position}"), why));
             }
         }
@@ -95,16 +105,18 @@ impl SpecRules for RoleAssignmentSpec {
         let names = missing.join(", ");
         let message = match missing.len() {
             0 => return None,
-            1 => format!(
+            1 => message!(
+                "status.role-missing",
                 "Role {names} does not exist, so it grants no permissions until it is created. To see the existing roles, run: \
         rempart list roles"
             ),
-            _ => format!(
+            _ => message!(
+                "status.roles-missing",
                 "Roles {names} do not exist, so they grant no permissions until they are created. To see the existing roles, run: \
         rempart list roles"
             ),
         };
-        Some(Explanation::new("RoleMissing", message.clone(), message))
+        Some(Explanation::shared("RoleMissing", message))
     }
 }
 
@@ -121,7 +133,10 @@ fn check_scope(state: &State, faults: &mut Vec<FieldError>, pointer: &str, scope
             check_text(faults, &*at, name, 64);
             if field == "regions" && *state.core().region != **name {
                 let truncated: String = name.chars().take(64).collect();
-                faults.push(FieldError::new(at, format!("region {truncated:?} does not exist")));
+                faults.push(FieldError::new(
+                    at,
+                    message!("role.unknown-region", "region {truncated:?} does not exist"),
+                ));
             }
         }
     }

@@ -24,7 +24,10 @@ impl SpecRules for SessionSpec {
     without!(links, secrets, zone, admit, usage, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
-        faults.push(FieldError::new("/spec", "a session can be started only by signing in"));
+        faults.push(FieldError::new(
+            "/spec",
+            message!("session.only-by-sign-in", "a session can be started only by signing in"),
+        ));
     }
 }
 
@@ -97,7 +100,7 @@ impl Tx {
             SessionCommand::End(_) => {
                 return Err(Refusal::new(
                     RefusalClass::NotFound,
-                    "you have no such session; it may already have ended",
+                    message!("session.unknown", "you have no such session; it may already have ended"),
                 ));
             }
             SessionCommand::EndOthers(kept) => {
@@ -110,7 +113,10 @@ impl Tx {
     fn start_session(&mut self, new: &NewSession) -> Result<(), Refusal> {
         let subject = &new.spec.subject;
         if !self.state.accepts_proof(subject, &new.proof) {
-            return Err(Refusal::conflict("the session has ended; sign in again"));
+            return Err(Refusal::conflict(message!(
+                "auth.session-ended",
+                "the session has ended; sign in again"
+            )));
         }
         self.check_fresh(new.id)?;
         let source = new.proof.session_id();

@@ -19,7 +19,7 @@ impl SpecRules for TenantSpec {
         if self.owners.is_empty() || self.owners.len() > 256 {
             faults.push(FieldError::new(
                 "/spec/owners",
-                format!("must have 1 to 256 subjects; got {}", self.owners.len()),
+                message!("role.subject-count", "must have 1 to 256 subjects; got {}", self.owners.len()),
             ));
         }
         for (position, owner) in self.owners.iter().enumerate() {
@@ -27,7 +27,11 @@ impl SpecRules for TenantSpec {
         }
         let subjects = self.subjects.as_deref().unwrap_or_default();
         if subjects.len() > MAX_SUBJECTS {
-            let why = format!("must have at most {MAX_SUBJECTS} subjects; got {}", subjects.len());
+            let why = message!(
+                "role.too-many-subjects",
+                "must have at most {MAX_SUBJECTS} subjects; got {}",
+                subjects.len()
+            );
             faults.push(FieldError::new("/spec/subjects", why));
         }
         for (position, subject) in subjects.iter().enumerate() {

@@ -90,7 +90,10 @@ impl UserDetail {
             return Err(Refusal::invalid(faults));
         }
         if self.passkeys.iter().any(|(known, _)| known.id == passkey.id) {
-            return Err(Refusal::conflict("this passkey is already registered; sign in with it"));
+            return Err(Refusal::conflict(message!(
+                "passkey.duplicate",
+                "this passkey is already registered; sign in with it"
+            )));
         }
         self.passkeys.push((passkey.clone(), now));
         Ok(())
@@ -114,7 +117,8 @@ impl State {
     /// Refuses to delete an account that has permissions. A new one of the same name would inherit them, but not the record of resets.
     pub(crate) fn check_user_deletable(&self, user: &Urn) -> Result<(), Refusal> {
         self.tenants_of_user(user).next().map_or(Ok(()), |tenant| {
-            Err(Refusal::conflict(format!(
+            Err(Refusal::conflict(message!(
+                "passkey.member",
                 "user {} is an owner or a member of tenant {}; remove them there first, or reset the account to lock it",
                 user.name(),
                 tenant.name()
@@ -156,16 +160,23 @@ impl Tx {
             .and_then(|user| Some((user, user.credentials()?)))
             .ok_or_else(|| Refusal::not_found(&command.urn))?;
         if old.generation != command.generation {
-            return Err(Refusal::conflict("the account's credentials have just changed; start again"));
+            return Err(Refusal::conflict(message!(
+                "passkey.changed",
+                "the account's credentials have just changed; start again"
+            )));
         }
         let (mut user, mut new, now) = ((**user).clone(), old.clone(), self.now);
         let require = |kind: SecretKind, digest: &str| match self.state.secret_kind(old, digest, now) {
             Some(found) if found == kind => Ok(()),
-            _ => Err(Refusal::conflict("the invitation or recovery code has just been used or replaced")),
+            _ => Err(Refusal::conflict(message!(
+                "passkey.spent",
+                "the invitation or recovery code has just been used or replaced"
+            ))),
         };
         match &command.event {
             UserEvent::Invite { reset: false, .. } if !old.passkeys.is_empty() => {
-                return Err(Refusal::conflict(format!(
+                return Err(Refusal::conflict(message!(
+                    "passkey.has-one",
                     "user {} already has a passkey; if all passkeys and recovery codes are lost, reset the account",
                     command.urn.name()
                 )));
@@ -192,10 +203,14 @@ impl Tx {
                 (new.recovery_codes, new.recovered_at) = (recovery_codes.clone(), Some(now));
             }
             UserEvent::AddPasskey(_) | UserEvent::ReplaceRecoveryCodes(_) if old.passkeys.is_empty() => {
-                return Err(Refusal::conflict("the account's invitation has not been accepted yet"));
+                return Err(Refusal::conflict(message!(
+                    "user.invitation-not-accepted",
+                    "the account's invitation has not been accepted yet"
+                )));
             }
             UserEvent::AddPasskey(_) if old.passkeys.len() >= MAX_PASSKEYS => {
-                return Err(Refusal::conflict(format!(
+                return Err(Refusal::conflict(message!(
+                    "passkey.limit",
                     "an account has at most {MAX_PASSKEYS} passkeys; remove one first"
                 )));
             }
@@ -203,9 +218,10 @@ impl Tx {
             UserEvent::RemovePasskey(id) => {
                 new.passkeys.retain(|(passkey, _)| passkey.id != *id);
                 if new.passkeys.is_empty() {
-                    return Err(Refusal::conflict(
-                        "the last passkey cannot be removed; add another one first",
-                    ));
+                    return Err(Refusal::conflict(message!(
+                        "passkey.last",
+                        "the last passkey cannot be removed; add another one first"
+                    )));
                 }
             }
             UserEvent::ReplaceRecoveryCodes(codes) => new.recovery_codes.clone_from(codes),

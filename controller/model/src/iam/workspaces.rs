@@ -29,7 +29,7 @@ impl SpecRules for WorkspaceSpec {
         if self.0.values().any(|value| deeper_than(value, MAX_DEPTH - 1)) {
             faults.push(FieldError::new(
                 "/spec",
-                format!("must not be nested more than {MAX_DEPTH} levels deep"),
+                message!("field.nested-too-deep", "must not be nested more than {MAX_DEPTH} levels deep"),
             ));
         }
     }

@@ -16,6 +16,7 @@ use rempart_api::{Kind, Phase};
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::inference::ModelCommand;
 use crate::core::explanation::Explanation;
+use crate::core::message::Message;
 use crate::core::object::{Detail, ModelDetail, Object, StoredModel};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::secret::check_stored;
@@ -44,9 +45,10 @@ impl SpecRules for ModelSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         for (pointer, text) in source_fields(self) {
             match text {
-                Some(_) if self.hub.is_none() => {
-                    faults.push(FieldError::new(pointer, "applies only to a download; name the hub too"))
-                }
+                Some(_) if self.hub.is_none() => faults.push(FieldError::new(
+                    pointer,
+                    message!("model.hub-required", "applies only to a download; name the hub too"),
+                )),
                 Some(text) => check_text(faults, pointer, text, 256),
                 None => {}
             }
@@ -60,33 +62,44 @@ impl SpecRules for ModelSpec {
         if let Some(token) = &self.hub_token {
             check_stored(faults, "/spec/hubToken", &token.0);
         }
-        let mut require = |holds: bool, pointer: &str, why: &str| {
+        let mut require = |holds: bool, pointer: &str, why: Message| {
             faults.extend((!holds).then(|| FieldError::new(pointer, why)))
         };
         require(
             self.license.as_ref().is_none_or(|name| !name.trim().is_empty()),
             "/spec/license",
-            "must name a licence",
+            message!("model.licence-required", "must name a licence"),
         );
         if let Some(hub) = &self.hub {
             require(
                 is_plain_url(hub),
                 "/spec/hub",
-                "must be a URL without credentials or a query, such as https://hub.example",
+                message!(
+                    "model.invalid-hub",
+                    "must be a URL without credentials or a query, such as https://hub.example"
+                ),
             );
             require(
                 self.repository.as_deref().is_some_and(is_repository),
                 "/spec/repository",
-                "must have the form OWNER/NAME",
+                message!("model.invalid-repository", "must have the form OWNER/NAME"),
             );
         } else {
             require(
                 self.hub_token.is_none(),
                 "/spec/hubToken",
-                "applies only to a download; name the hub too",
+                message!("model.hub-required", "applies only to a download; name the hub too"),
             );
-            require(self.sha256.is_some(), "/spec/sha256", "is required for an upload");
-            require(self.license.is_some(), "/spec/license", "is required for an upload");
+            require(
+                self.sha256.is_some(),
+                "/spec/sha256",
+                message!("model.required-for-upload", "is required for an upload"),
+            );
+            require(
+                self.license.is_some(),
+                "/spec/license",
+                message!("model.required-for-upload", "is required for an upload"),
+            );
         }
     }
 
@@ -221,7 +234,8 @@ impl Tx {
                 return Ok(Answer::Accepted);
             }
             (ModelDetail::Stored(_) | ModelDetail::Failed(_), _) => {
-                return Err(Refusal::conflict(format!(
+                return Err(Refusal::conflict(message!(
+                    "model.not-awaited",
                     "model {} no longer waits for a file",
                     command.urn.name()
                 )));
@@ -241,19 +255,24 @@ fn explain_model(object: &Object, detail: &ModelDetail) -> Option<Explanation> {
         ModelDetail::Stored(_) => return None,
         // The cause can name addresses in the operator's network.
         ModelDetail::Failed(why) => {
-            return Some(Explanation::new("DownloadFailed", "The model could not be downloaded.", &**why));
+            return Some(Explanation::new(
+                "DownloadFailed",
+                message!("model.download-failed", "The model could not be downloaded."),
+                &**why,
+            ));
         }
         _ if object.expected_model().is_some() => {
-            ("AwaitingUpload", "The model's file has not been uploaded yet.".to_owned())
+            ("AwaitingUpload", message!("model.not-uploaded", "The model's file has not been uploaded yet."))
         }
-        ModelDetail::Awaited { percent: 0 } => {
-            ("Downloading", "The download is starting, or waits for an earlier one.".to_owned())
-        }
+        ModelDetail::Awaited { percent: 0 } => (
+            "Downloading",
+            message!("pull.starting", "The download is starting, or waits for an earlier one."),
+        ),
         ModelDetail::Awaited { percent } => {
-            ("Downloading", format!("The model is being downloaded ({percent} %)."))
+            ("Downloading", message!("model.downloading", "The model is being downloaded ({percent} %)."))
         }
     };
-    Some(Explanation::new(reason, message.clone(), message))
+    Some(Explanation::shared(reason, message))
 }
 
 #[cfg(test)]

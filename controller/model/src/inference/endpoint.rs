@@ -53,8 +53,11 @@ impl State {
         for (pointer, kind) in sources {
             let is_ready = |source: &Object| source.status.state == Phase::Active || !kind.info().has_status;
             if !self.linked(endpoint, kind).any(is_ready) {
-                let why =
-                    format!("this {} is not ready or no longer exists; choose an available one", kind.noun());
+                let why = message!(
+                    "endpoint.source-unavailable",
+                    "this {} is not ready or no longer exists; choose an available one",
+                    kind.noun()
+                );
                 return Err(Refusal::conflict_at(pointer, why));
             }
         }
@@ -62,7 +65,8 @@ impl State {
         if matches!(sku.map(|sku| &sku.spec), Some(Spec::InstanceSku(sku)) if sku.gpu.is_some())
             && self.core.version < ClusterVersion::WITH_GPU_ENDPOINTS
         {
-            let why = "model endpoints run on CPUs; choose a SKU without a GPU";
+            let why =
+                message!("gpu.not-for-endpoints", "model endpoints run on CPUs; choose a SKU without a GPU");
             return Err(Refusal::invalid(vec![FieldError::new("/spec/skuRef", why)]));
         }
         Ok(())
@@ -94,8 +98,10 @@ impl State {
         }
         // The guest receives the key, so anyone who could have a guest start from an image of their own could read it.
         let kept = old.filter(|_| is_shared_image || !is_new_guest);
-        let why =
-            "is required with the first certificate, and whenever an image of your own gets a new instance";
+        let why = message!(
+            "endpoint.private-key-required",
+            "is required with the first certificate, and whenever an image of your own gets a new instance"
+        );
         let key = kept.and_then(|old| old.private_key.clone());
         Arc::make_mut(new).private_key =
             Some(key.ok_or_else(|| Refusal::invalid(vec![FieldError::new("/spec/privateKey", why)]))?);

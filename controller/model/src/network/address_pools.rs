@@ -20,10 +20,16 @@ impl SpecRules for AddressPoolSpec {
             let why = match CidrBlock::parse_any(text) {
                 Err(why) => why,
                 Ok(block) if !is_host_range(block) => {
-                    format!("{block} contains unassignable addresses (0.0.0.0, loopback or multicast)")
+                    message!(
+                        "cidr.unusable-addresses",
+                        "{block} contains unassignable addresses (0.0.0.0, loopback or multicast)"
+                    )
                 }
                 Ok(block) => match before.iter().find(|other| other.overlaps(&block)) {
-                    Some(other) => format!("{block} overlaps with {other} in the same address pool"),
+                    Some(other) => message!(
+                        "cidr.pool-overlap",
+                        "{block} overlaps with {other} in the same address pool"
+                    ),
                     None => {
                         before.push(block);
                         continue;

@@ -9,6 +9,7 @@ use rempart_api::{ErrorCode, Kind, Urn};
 use super::nics::requested_addresses;
 use super::routes::target_of;
 use crate::core::cidr_block::{CidrBlock, address_of, number_of, parse_address, pool_blocks};
+use crate::core::message::Message;
 use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, Mac, NicDetail, Object, PublicIpDetail};
 use crate::core::planted::planted;
@@ -37,7 +38,9 @@ impl Tx {
             None => self.state.resolve(&new.subnet_ref, Kind::Subnet, &object.urn),
         };
         let subnet = subnet.ok().and_then(|subnet| self.state.get(&subnet).cloned());
-        let subnet = subnet.ok_or_else(|| Refusal::conflict("the subnet no longer exists"))?;
+        let subnet = subnet.ok_or_else(|| {
+            Refusal::conflict(message!("address.subnet-gone", "the subnet no longer exists"))
+        })?;
         let health = before.as_ref().map(|nic| nic.health.clone()).unwrap_or_default();
         let blocks = subnet.blocks();
         let mut requested = requested_addresses(new);
@@ -54,7 +57,7 @@ impl Tx {
             let (version, number) = number_of(*requested);
             let pointer = format!("/spec/addresses/{position}");
             let Some(block) = blocks.iter().find(|block| block.version == version) else {
-                let why = format!("{} has no {version} CIDR block", subnet.urn);
+                let why = message!("address.family-missing", "{} has no {version} CIDR block", subnet.urn);
                 return Err(Refusal::invalid(vec![FieldError::new(pointer, why)]));
             };
             let space = ClaimSpace::Subnet(subnet.urn.clone(), version);
@@ -64,7 +67,7 @@ impl Tx {
                     Some(at) => spare.remove(at),
                     None => self.free_address(&space, *block, &explicit, &assigned).ok_or_else(|| {
                         exhausted(
-                            &format!("{} ({block})", subnet.urn),
+                            &format!("{} ({block})", subnet.urn).into(),
                             &block.count_without(RESERVED),
                             &version.to_string(),
                         )
@@ -74,7 +77,8 @@ impl Tx {
                 continue;
             }
             if !block.contains_address(*requested) || number == block.first || number == block.last() {
-                let why = format!(
+                let why = message!(
+                    "address.outside-subnet",
                     "{requested} is not a usable address of {block} (the first and last addresses are reserved) in {}",
                     subnet.urn
                 );
@@ -82,8 +86,11 @@ impl Tx {
             }
             match self.state.claims.holder(&space, number, number) {
                 Some(holder) if *holder != object.urn => {
-                    return Err(Refusal::conflict_at(pointer, format!("{requested} is in use by {holder}"))
-                        .with_code(ErrorCode::AddressInUse, []));
+                    return Err(Refusal::conflict_at(
+                        pointer,
+                        message!("address.in-use-by", "{requested} is in use by {holder}"),
+                    )
+                    .with_code(ErrorCode::AddressInUse, []));
                 }
                 _ => assigned.push(*requested),
             }
@@ -110,7 +117,8 @@ impl Tx {
             return Ok(());
         }
         let Some(instance) = self.state.referrers(&nic.urn).find(|user| is_on(user)) else { return Ok(()) };
-        let why = format!(
+        let why = message!(
+            "nic.address-change-while-running",
             "instance {} is running and would keep its old addresses; stop it, change the addresses, then start it",
             instance.urn.name()
         );
@@ -158,8 +166,11 @@ impl Tx {
 
     fn check_mac_is_free(&self, mac: Mac, network: &Urn) -> Result<Mac, Refusal> {
         match self.mac_holder(mac.0.into(), network) {
-            Some(holder) => Err(Refusal::conflict_at("/extensions", format!("{mac} is in use by {holder}"))
-                .with_code(ErrorCode::AddressInUse, [])),
+            Some(holder) => Err(Refusal::conflict_at(
+                "/extensions",
+                message!("address.in-use-by", "{mac} is in use by {holder}"),
+            )
+            .with_code(ErrorCode::AddressInUse, [])),
             None => Ok(mac),
         }
     }
@@ -173,7 +184,9 @@ impl Tx {
                 .ok()
                 .filter(|mac| *mac <= MAC_LAST && self.mac_holder(free, network).is_none())
         });
-        found.map(Mac).ok_or_else(|| exhausted("this installation", "2^40", "MAC"))
+        found.map(Mac).ok_or_else(|| {
+            exhausted(&message!("address.this-installation", "this installation"), "2^40", "MAC")
+        })
     }
 
     /// Assigns a public IP its address from one of the operator's address pools.
@@ -194,7 +207,10 @@ impl Tx {
                     .any(|user| user.urn.kind() == Kind::NatGateway)
                 {
                     true => {
-                        "cannot be changed while a NAT gateway uses it; give the gateway another public IP instead"
+                        message!(
+                            "nat.address-fixed",
+                            "cannot be changed while a NAT gateway uses it; give the gateway another public IP instead"
+                        )
                     }
                     false => IMMUTABLE_WHILE_ATTACHED,
                 };
@@ -213,20 +229,27 @@ impl Tx {
     fn check_public(&self, requested: IpAddr, tenant: &str) -> Result<IpAddr, Refusal> {
         let (version, number) = number_of(requested);
         if self.state.claims.holder(&ClaimSpace::Pools(version), number, number).is_none() {
-            let why = format!(
+            let why = message!(
+                "address.outside-pools",
                 "{requested} is not in any address pool of this installation; omit the address to have one allocated"
             );
             return Err(Refusal::invalid(vec![FieldError::new("/spec/address", why)]));
         }
         if self.state.public_holder(requested).is_some() {
             // Do not name the holder: it may belong to another tenant.
-            let why = format!("{requested} is in use");
+            let why = message!("address.in-use", "{requested} is in use");
             return Err(Refusal::conflict_at("/spec/address", why).with_code(ErrorCode::AddressInUse, []));
         }
         let why = if self.state.is_infrastructure(requested) {
-            format!("{requested} is reserved for the provider network; choose another address, or omit it")
+            message!(
+                "address.reserved",
+                "{requested} is reserved for the provider network; choose another address, or omit it"
+            )
         } else if self.state.is_quarantined(requested, tenant) {
-            format!("{requested} was released and is not available yet; try again later, or omit the address")
+            message!(
+                "address.recently-released",
+                "{requested} was released and is not available yet; try again later, or omit the address"
+            )
         } else {
             return Ok(requested);
         };
@@ -257,22 +280,29 @@ impl Tx {
                 if let Some(address) = self.free_address_in(block, tenant, &infrastructure) {
                     return Ok(address);
                 }
-                full.push(format!("{} ({block}, {} addresses)", pool.urn.name(), block.count_without(0)));
+                full.push(message!(
+                    "address.pool-summary",
+                    "{} ({block}, {} addresses)",
+                    pool.urn.name(),
+                    block.count_without(0)
+                ));
             }
         }
         if full.is_empty() {
-            let why = format!(
+            let why = message!(
+                "address.no-pool",
                 "this installation has no address pool for public {} addresses; ask the operator to add one",
                 new.version
             );
             return Err(Refusal::conflict_at("/spec/version", why).with_code(ErrorCode::NoPublicAddress, []));
         }
         full.truncate(5);
-        let why = format!(
+        let why = message!(
+            "address.pools-exhausted",
             "no public {} address is available: all addresses in {} are allocated; release one, or ask the operator to add an \
              address pool",
             new.version,
-            full.join(", ")
+            Message::join(full, ", ")
         );
         Err(Refusal::conflict_at("/spec/version", why).with_code(ErrorCode::NoPublicAddress, []))
     }
@@ -287,14 +317,19 @@ impl Tx {
             if let Ok(destination) = CidrBlock::parse_any(&route.destination_cidr_block)
                 && blocks.contains(&destination)
             {
-                let why =
-                    format!("{destination} is a CIDR block of the network, which is routed automatically");
+                let why = message!(
+                    "route.local-destination",
+                    "{destination} is a CIDR block of the network, which is routed automatically"
+                );
                 faults.push(FieldError::new(format!("/spec/routes/{position}/destinationCidrBlock"), why));
             }
             if let Ok(ReferenceTarget::Address(address)) = target_of(route)
                 && !blocks.iter().any(|block| block.contains_address(address))
             {
-                let why = format!("{address} is outside the network's CIDR blocks");
+                let why = message!(
+                    "route.target-outside-network",
+                    "{address} is outside the network's CIDR blocks"
+                );
                 faults.push(FieldError::new(format!("/spec/routes/{position}/targetRef"), why));
             }
         }
@@ -310,7 +345,8 @@ impl Tx {
             let nic = self.state.target(object, &link).ok().and_then(|nic| self.state.get(&nic));
             let Some(zone) = nic.and_then(|nic| self.state.zone_of(nic)) else { continue };
             if *zone != *instance.zone {
-                let why = format!(
+                let why = message!(
+                    "nic.zone-mismatch",
                     "the NIC's subnet is in zone {zone:?}, but the instance is in zone {:?}",
                     instance.zone
                 );
@@ -321,8 +357,9 @@ impl Tx {
     }
 }
 
-fn exhausted(pool: &str, size: &str, family: &str) -> Refusal {
-    Refusal::conflict(format!(
+fn exhausted(pool: &Message, size: &str, family: &str) -> Refusal {
+    Refusal::conflict(message!(
+        "address.subnet-exhausted",
         "no {family} address is available in {pool}: all {size} are in use; release one first"
     ))
 }

@@ -8,6 +8,7 @@ use rempart_api::{ErrorCode, Kind, Urn};
 use super::routes::target_of;
 use super::rules::{PRIVATE, UNIQUE_LOCAL, pointer_of};
 use crate::core::cidr_block::{CidrBlock, VERSIONS, address_of, block_of, blocks_of_spec, pool_blocks};
+use crate::core::message::Message;
 use crate::core::object::{BlocksDetail, Detail, Object};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::{ReferenceTarget, Spec};
@@ -60,7 +61,10 @@ impl Tx {
         });
         if let Some((block, other)) = overlap {
             // One of the two was allocated automatically: explicit blocks were compared earlier.
-            let why = format!("{other} overlaps with {block}, an existing CIDR block of the network");
+            let why = message!(
+                "network.block-overlap",
+                "{other} overlaps with {block}, an existing CIDR block of the network"
+            );
             return Err(Refusal::invalid(vec![FieldError::new("/spec/additionalCidrs", why)]));
         }
         let before: Vec<CidrBlock> = before.iter().flat_map(all_blocks).collect();
@@ -91,7 +95,8 @@ impl Tx {
                     })
                 });
             if let Some((_, _, user)) = stranded {
-                let why = format!(
+                let why = message!(
+                    "network.block-has-subnet",
                     "{block} cannot be removed from the network because it contains {user}; delete that subnet first"
                 );
                 return Err(Refusal::conflict_at("/spec/additionalCidrs", why));
@@ -137,7 +142,8 @@ impl Tx {
                 && let Ok(destination) = CidrBlock::parse_any(&route.destination_cidr_block)
                 && added.contains(&destination)
             {
-                let why = format!(
+                let why = message!(
+                    "network.block-is-route-destination",
                     "{destination} is the destination of a route in {table} and cannot become a CIDR block of the network; \
                      remove the route first"
                 );
@@ -148,7 +154,8 @@ impl Tx {
                 && let Some(block) = left.iter().find(|block| block.contains_address(address))
                 && !remaining.iter().any(|block| block.contains_address(address))
             {
-                let why = format!(
+                let why = message!(
+                    "network.block-has-route-target",
                     "{block} cannot be removed from the network because a route in {table} targets {address}; change the route first"
                 );
                 return Err(Refusal::conflict_at("/spec/additionalCidrs", why));
@@ -169,7 +176,8 @@ impl Tx {
         if let Ok(table) = table
             && table.parent().as_ref() != Some(&network.urn)
         {
-            let why = format!(
+            let why = message!(
+                "subnet.foreign-route-table",
                 "{table} belongs to another network; a subnet must use a route table of its own network"
             );
             return Err(Refusal::invalid(vec![FieldError::new("/spec/routeTableRef", why)]));
@@ -177,7 +185,10 @@ impl Tx {
         if let Some(old) = old {
             let moves = matches!(old, Spec::Subnet(old) if old.zone != new.zone);
             if moves && self.state.referrers(&object.urn).next().is_some() {
-                let why = "cannot be changed while the subnet contains NICs";
+                let why = message!(
+                    "field.requires-empty-subnet",
+                    "cannot be changed while the subnet contains NICs"
+                );
                 return Err(Refusal::conflict_at("/spec/zone", why));
             }
             // The blocks are immutable, whichever form the spec now uses.
@@ -190,21 +201,23 @@ impl Tx {
         for version in VERSIONS {
             let Some(requested) = block_of(&new.cidr, version) else { continue };
             let pointer = pointer_of("/spec/cidr", version);
-            let invalid = |why: String| Refusal::invalid(vec![FieldError::new(pointer.clone(), why)]);
+            let invalid = |why: Message| Refusal::invalid(vec![FieldError::new(pointer.clone(), why)]);
             let candidates: Vec<CidrBlock> =
                 network_blocks.iter().filter(|block| block.version == version).copied().collect();
             let space = ClaimSpace::Network(network.urn.clone(), version);
             let larger = || candidates.iter().filter(|block| block.length < requested.length);
             let block = if requested.is_automatic() {
                 if larger().next().is_none() {
-                    return Err(invalid(format!(
+                    return Err(invalid(message!(
+                        "subnet.prefix-too-short",
                         "a /{} block is not smaller than {}",
                         requested.length,
                         format_blocks(&candidates, &network.urn)
                     )));
                 }
                 larger().find_map(|block| self.free_block(&space, *block, requested.length)).ok_or_else(|| {
-                    let why = format!(
+                    let why = message!(
+                        "subnet.no-free-block",
                         "no /{} block is available in {}: its subnets have exhausted {}; delete a subnet, request a smaller \
                          block, or add a CIDR block to the network",
                         requested.length,
@@ -215,15 +228,19 @@ impl Tx {
                 })?
             } else {
                 if !larger().any(|block| block.contains(&requested)) {
-                    let why = format!(
+                    let why = message!(
+                        "subnet.outside-network",
                         "{requested} must be inside, and smaller than, {}",
                         format_blocks(&candidates, &network.urn)
                     );
                     return Err(invalid(why));
                 }
                 if let Some(other) = self.state.claims.holder(&space, requested.first, requested.last()) {
-                    return Err(Refusal::conflict_at(pointer, format!("{requested} overlaps with {other}"))
-                        .with_code(ErrorCode::AddressInUse, []));
+                    return Err(Refusal::conflict_at(
+                        pointer,
+                        message!("subnet.overlap", "{requested} overlaps with {other}"),
+                    )
+                    .with_code(ErrorCode::AddressInUse, []));
                 }
                 requested
             };
@@ -237,7 +254,13 @@ impl Tx {
     /// The network a nested object is in.
     pub(super) fn parent_network(&self, object: &Object) -> Result<std::sync::Arc<Object>, Refusal> {
         let network = object.urn.parent().and_then(|network| self.state.get(&network).cloned());
-        network.ok_or_else(|| Refusal::conflict(format!("the network of {} no longer exists", object.urn)))
+        network.ok_or_else(|| {
+            Refusal::conflict(message!(
+                "subnet.network-gone",
+                "the network of {} no longer exists",
+                object.urn
+            ))
+        })
     }
 
     /// Returns the first free block of prefix length `length` within `inside`. Takes one step per run of claimed addresses.
@@ -260,7 +283,7 @@ impl Tx {
             let space = ClaimSpace::Pools(block.version);
             let mut others = self.state.claims.within(&space, block.first, block.last());
             if let Some((_, _, other)) = others.find(|(_, _, owner)| **owner != object.urn) {
-                let why = format!("{block} overlaps with {other}");
+                let why = message!("subnet.overlap", "{block} overlaps with {other}");
                 return Err(Refusal::conflict_at(format!("/spec/blocks/{position}"), why)
                     .with_code(ErrorCode::AddressInUse, []));
             }
@@ -290,7 +313,8 @@ impl Tx {
             });
             if let Some((address, _, owner)) = stranded {
                 let address = address_of(block.version, address);
-                return Err(Refusal::conflict(format!(
+                return Err(Refusal::conflict(message!(
+                    "subnet.block-in-use",
                     "{block} cannot be removed from {} because {owner} uses {address}; release the block's addresses first",
                     pool.urn
                 )));
@@ -349,7 +373,8 @@ fn choose_private(
         }
     }
     let length = requested.length;
-    Err(Refusal::conflict(format!(
+    Err(Refusal::conflict(message!(
+        "network.no-free-private-block",
         "no private /{length} block is available that does not overlap the other CIDR blocks of {}",
         object.urn
     )))
@@ -374,10 +399,13 @@ fn detail_to_store(blocks: BlocksDetail, from_spec: &BlocksDetail) -> Detail {
     if same { Detail::None } else { Detail::Blocks(Box::new(blocks)) }
 }
 
-fn format_blocks(blocks: &[CidrBlock], network: &Urn) -> String {
+fn format_blocks(blocks: &[CidrBlock], network: &Urn) -> Message {
     let texts: Vec<_> = blocks.iter().take(5).map(CidrBlock::to_string).collect();
     match texts.len() {
-        0 => format!("any CIDR block of {network}, which has none of this IP version"),
-        _ => format!("{} of {network}", texts.join(", ")),
+        0 => message!(
+            "network.no-block-of-family",
+            "any CIDR block of {network}, which has none of this IP version"
+        ),
+        _ => message!("network.block-of", "{} of {network}", texts.join(", ")),
     }
 }

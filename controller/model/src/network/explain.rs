@@ -4,6 +4,7 @@ use rempart_api::{Kind, Phase};
 
 use super::desired::GuestRoutes;
 use crate::core::explanation::Explanation;
+use crate::core::message::Message;
 use crate::core::object::{Detail, Object};
 use crate::core::spec::Spec;
 use crate::core::state::State;
@@ -16,19 +17,25 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
         return None;
     }
     let host = &instance.work.placement()?.host;
-    let because = |message: &str, operator: String| {
-        Some(Explanation::new("NetworkNotConnected", message, format!("{message} {operator}")))
+    let because = |message: Message, operator: Message| {
+        Some(Explanation::new("NetworkNotConnected", &message, message.followed_by(operator)))
     };
     if !state.has_networking(host) {
         return because(
-            "The instance's NICs and addresses are reserved, but networking is not enabled on its host.",
-            format!("Set tunnel-address in the agent settings of {host}."),
+            message!(
+                "instance.host-without-networking",
+                "The instance's NICs and addresses are reserved, but networking is not enabled on its host."
+            ),
+            format!("Set tunnel-address in the agent settings of {host}.").into(),
         );
     }
     if instance.power.on && instance.hardware.as_ref().is_some_and(|hardware| hardware.nics.is_empty()) {
         return because(
-            "The instance was started before guest networking was available. Restart it to connect it.",
-            format!("On host {host}."),
+            message!(
+                "instance.started-without-network",
+                "The instance was started before guest networking was available. Restart it to connect it."
+            ),
+            message!("status.on-host", "On host {host}."),
         );
     }
     if let Some(address) =
@@ -36,15 +43,22 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
     {
         if state.network_policy().host_uplink || state.is_routed(address) {
             return because(
-                "The instance's public IP is unreachable because it is not routed to the instance's host.",
-                format!(
+                message!(
+                    "instance.address-not-routed",
+                    "The instance's public IP is unreachable because it is not routed to the instance's host."
+                ),
+                message!(
+                    "instance.address-not-routed-fix",
                     "Check the routed-blocks or the provider-interface of {host} with rempart net policy, or migrate the instance to the host of {address}."
                 ),
             );
         }
         return because(
-            "The instance's public IP is unreachable because its host has no external connectivity.",
-            format!("Set provider-interface in the agent settings of {host}."),
+            message!(
+                "instance.no-external-network",
+                "The instance's public IP is unreachable because its host has no external connectivity."
+            ),
+            format!("Set provider-interface in the agent settings of {host}.").into(),
         );
     }
     (nics.len() > 1).then(|| explain_routes(state, &GuestRoutes::of(state, object))).flatten()
@@ -52,15 +66,15 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
 
 /// Explains a combination of NICs that the guest's default routes cannot serve.
 fn explain_routes(state: &State, routes: &GuestRoutes<'_>) -> Option<Explanation> {
-    let explanation = |reason, text: String| Explanation::new(reason, text.clone(), text);
     if let Some((first, second)) = routes.overlapping().next() {
-        let text = format!(
+        let text = message!(
+            "nic.overlapping-subnets",
             "NICs {} and {} have overlapping subnets, so the guest uses only one of them for those addresses. Use subnets with \
              non-overlapping CIDR blocks, or configure source-based routing in the guest.",
             first.nic.urn.name(),
             second.nic.urn.name()
         );
-        return Some(explanation("OverlappingSubnets", text));
+        return Some(Explanation::shared("OverlappingSubnets", text));
     }
     let (public, own, default) = routes.nics().iter().find_map(|own| {
         state.public_addresses(own.nic).find_map(|public| {
@@ -68,9 +82,10 @@ fn explain_routes(state: &State, routes: &GuestRoutes<'_>) -> Option<Explanation
             Some((public, own.nic.urn.name(), default.nic.urn.name()))
         })
     })?;
-    let text = format!(
+    let text = message!(
+        "nic.public-address-on-secondary",
         "Public address {public} is on NIC {own}, but the guest's default route is on NIC {default}, which drops the replies. Move \
          the address to NIC {default}, or configure source-based routing in the guest."
     );
-    Some(explanation("NeedsSourceRouting", text))
+    Some(Explanation::shared("NeedsSourceRouting", text))
 }

@@ -35,14 +35,18 @@ impl SpecRules for NicSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let addresses = self.addresses.as_deref().unwrap_or_default();
         if addresses.len() > MAX_ADDRESSES {
-            let why = format!("must have at most {MAX_ADDRESSES} addresses; got {}", addresses.len());
+            let why = message!(
+                "nic.too-many-addresses",
+                "must have at most {MAX_ADDRESSES} addresses; got {}",
+                addresses.len()
+            );
             faults.push(FieldError::new("/spec/addresses", why));
         }
         let mut seen = BTreeSet::new();
         for (position, text) in addresses.iter().enumerate() {
             let why = match parse_address(text) {
                 Ok(address) if address.is_unspecified() || seen.insert(address) => continue,
-                Ok(address) => format!("{address} is listed more than once"),
+                Ok(address) => message!("resource.duplicate", "{address} is listed more than once"),
                 Err(why) => why,
             };
             faults.push(FieldError::new(format!("/spec/addresses/{position}"), why));
@@ -52,7 +56,10 @@ impl SpecRules for NicSpec {
         {
             let count = list.as_ref().map_or(0, Vec::len);
             if count > MAX_REFERENCES {
-                let why = format!("must have at most {MAX_REFERENCES} references; got {count}");
+                let why = message!(
+                    "nic.too-many-references",
+                    "must have at most {MAX_REFERENCES} references; got {count}"
+                );
                 faults.push(FieldError::new(format!("/spec/{field}"), why));
             }
         }
@@ -111,7 +118,7 @@ impl SpecRules for PublicIpSpec {
         let Some(text) = &self.address else { return };
         match parse_address(text) {
             Ok(address) if number_of(address).0 != self.version => {
-                let why = format!("{address} is not an {} address", self.version);
+                let why = message!("address.wrong-family", "{address} is not an {} address", self.version);
                 faults.push(FieldError::new("/spec/address", why));
             }
             Ok(_) => {}
@@ -143,8 +150,11 @@ impl SpecRules for PublicIpSpec {
 
     fn explain(&self, state: &State, object: &Object) -> Option<Explanation> {
         let Detail::PublicIp(public) = &object.detail else { return None };
-        let message = "This address is reserved for the provider network and may not work. Replace it with a new public IP.";
-        state.is_infrastructure(public.address).then(|| Explanation::new("AddressConflict", message, message))
+        let message = message!(
+            "address.reserved-warning",
+            "This address is reserved for the provider network and may not work. Replace it with a new public IP."
+        );
+        state.is_infrastructure(public.address).then(|| Explanation::shared("AddressConflict", message))
     }
 
     fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {

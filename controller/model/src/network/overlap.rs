@@ -23,9 +23,10 @@ pub(crate) fn explain_overlap(state: &State, instance: &Object) -> Option<Explan
             blocks.iter().find(|(other, its_block)| other != subnet && its_block.overlaps(block))?;
         Some((subnet.network(), other.network()))
     })?;
-    let message = format!(
+    let message = message!(
+        "instance.networks-overlap",
         "The addresses of the networks {first} and {second} overlap, so the guest may reach only one of them. Use a network with \
          another CIDR block."
     );
-    Some(Explanation::new("NetworksOverlap", message.clone(), message))
+    Some(Explanation::shared("NetworksOverlap", message))
 }

@@ -12,6 +12,7 @@ use rempart_api::{Kind, Reference, Urn};
 use super::balancers::members::is_started;
 use super::desired::collection_in;
 use crate::core::cidr_block::{CidrBlock, number_of};
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::refusal::{FieldError, Refusal, list_names};
 use crate::core::spec::references::literals_among;
@@ -31,7 +32,7 @@ pub(crate) const TARGETS: [Kind; 3] = [Kind::InternetGateway, Kind::Instance, Ki
 const MAX_SUBNET_ROUTES: usize = 10_000;
 
 /// Returns a route's target.
-pub(crate) fn target_of(route: &Route) -> Result<ReferenceTarget, String> {
+pub(crate) fn target_of(route: &Route) -> Result<ReferenceTarget, Message> {
     target_among(route, &TARGETS)
 }
 
@@ -39,11 +40,12 @@ pub(crate) fn routes_of(table: &Object) -> &[Route] {
     if let Spec::RouteTable(spec) = &table.spec { &spec.routes } else { &[] }
 }
 
-fn target_among(route: &Route, kinds: &[Kind]) -> Result<ReferenceTarget, String> {
+fn target_among(route: &Route, kinds: &[Kind]) -> Result<ReferenceTarget, Message> {
     match ReferenceTarget::classify(&route.target_ref, kinds)? {
-        ReferenceTarget::Block(block) => {
-            Err(format!("{block} is a CIDR block; a route's target must be a single address"))
-        }
+        ReferenceTarget::Block(block) => Err(message!(
+            "route.target-is-block",
+            "{block} is a CIDR block; a route's target must be a single address"
+        )),
         target => Ok(target),
     }
 }
@@ -69,13 +71,19 @@ impl SpecRules for RouteTableSpec {
                 }
             };
             if !seen.insert(destination) {
-                faults.push(FieldError::new(pointer, format!("a route to {destination} already exists")));
+                faults.push(FieldError::new(
+                    pointer,
+                    message!("route.duplicate-destination", "a route to {destination} already exists"),
+                ));
             }
             let target = target_among(route, kinds);
             let why = match target {
                 Err(why) => Some(why),
                 Ok(ReferenceTarget::Address(address)) if number_of(address).0 != destination.version => {
-                    Some(format!("{address} and {destination} are of different IP versions"))
+                    Some(message!(
+                        "route.family-mismatch",
+                        "{address} and {destination} are of different IP versions"
+                    ))
                 }
                 Ok(_) => None,
             };
@@ -182,7 +190,7 @@ impl State {
     }
 
     /// Returns why each of `routes` drops its packets, if it does.
-    pub(crate) fn route_problems(&self, table: &Object, routes: &[Route]) -> Vec<Option<String>> {
+    pub(crate) fn route_problems(&self, table: &Object, routes: &[Route]) -> Vec<Option<Message>> {
         let Some(network) = table.urn.parent().filter(|_| has_custom_routes(table)) else {
             return vec![None; routes.len()];
         };
@@ -191,11 +199,13 @@ impl State {
         let problem = |route: &Route| match routers.resolve(&table.urn, route)?.1 {
             NextHop::Unreachable(why) => Some(why),
             NextHop::Instance(router) if !is_started(router.instance) => {
-                Some(format!("instance {} is stopped", router.instance.urn.name()))
+                Some(message!("route.instance-stopped", "instance {} is stopped", router.instance.urn.name()))
             }
-            NextHop::NatGateway(gateway) if gateway.host.is_none() => {
-                Some(format!("NAT gateway {} has no host yet", gateway.object.urn.name()))
-            }
+            NextHop::NatGateway(gateway) if gateway.host.is_none() => Some(message!(
+                "route.nat-no-host",
+                "NAT gateway {} has no host yet",
+                gateway.object.urn.name()
+            )),
             _ => None,
         };
         routes.iter().map(problem).collect()
@@ -203,7 +213,7 @@ impl State {
 
     /// Returns the route tables that subnets use and that have routes which drop their packets, with the destination and the reason
     /// of each such route.
-    pub fn pending_routes(&self) -> impl Iterator<Item = (&Urn, Vec<(&str, String)>)> {
+    pub fn pending_routes(&self) -> impl Iterator<Item = (&Urn, Vec<(&str, Message)>)> {
         let used = self.of_kind(Kind::Subnet).flat_map(|subnet| self.linked(subnet, Kind::RouteTable));
         let tables: std::collections::BTreeMap<&Urn, _> = used.map(|table| (&table.urn, table)).collect();
         tables.into_values().filter_map(|table| {
@@ -247,7 +257,8 @@ impl Tx {
         if after <= MAX_SUBNET_ROUTES || after <= count(state.get(&object.urn).map(|old| &**old)) {
             return Ok(());
         }
-        Err(Refusal::conflict(format!(
+        Err(Refusal::conflict(message!(
+            "route.too-many",
             "the subnets of network {} that use instances or NAT gateways may have {MAX_SUBNET_ROUTES} routes in all, but would have {after}; remove some",
             network.name()
         )))
@@ -264,7 +275,8 @@ impl Tx {
         if users.peek().is_none() {
             return Ok(());
         }
-        Err(Refusal::conflict(format!(
+        Err(Refusal::conflict(message!(
+            "gateway.in-use",
             "{} routes the public IPs of {}; detach those public IPs first, or route them through another gateway",
             gateway.urn,
             list_names(users)

@@ -56,7 +56,11 @@ impl SpecRules for NetworkSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let additional = self.additional_cidrs.as_deref().unwrap_or_default();
         if additional.len() > 32 {
-            let why = format!("must have at most 32 CIDR blocks; got {}", additional.len());
+            let why = message!(
+                "cidr.too-many-blocks",
+                "must have at most 32 CIDR blocks; got {}",
+                additional.len()
+            );
             faults.push(FieldError::new("/spec/additionalCidrs", why));
         }
         let pointers = (0..additional.len()).map(|at| format!("/spec/additionalCidrs/{at}"));
@@ -71,7 +75,8 @@ impl SpecRules for NetworkSpec {
                     continue;
                 }
                 if let Some(other) = before.iter().find(|other| other.overlaps(&block)) {
-                    let why = format!("{block} overlaps with {other} in the same network");
+                    let why =
+                        message!("cidr.network-overlap", "{block} overlaps with {other} in the same network");
                     faults.push(FieldError::new(pointer_of(&pointer, version), why));
                 }
                 before.push(block);
@@ -161,7 +166,10 @@ impl SpecRules for InternetGatewaySpec {
 
 pub(super) fn check_cidr(faults: &mut Vec<FieldError>, pointer: &str, cidr: &Cidr) {
     if cidr.ipv4.is_none() && cidr.ipv6.is_none() {
-        faults.push(FieldError::new(pointer, "must specify an IPv4 block, an IPv6 block or both"));
+        faults.push(FieldError::new(
+            pointer,
+            message!("cidr.block-required", "must specify an IPv4 block, an IPv6 block or both"),
+        ));
     }
     for version in VERSIONS {
         if let Some(Err(why)) = text_of(cidr, version).map(|text| CidrBlock::parse(version, text)) {
@@ -181,7 +189,8 @@ fn check_private(faults: &mut Vec<FieldError>, pointer: &str, block: CidrBlock) 
     if block.is_automatic() {
         if !lengths.contains(&block.length) {
             let (low, high) = lengths.into_inner();
-            let why = format!(
+            let why = message!(
+                "cidr.prefix-out-of-range",
                 "an automatically allocated block must be between /{low} and /{high}; got /{}",
                 block.length
             );
@@ -190,7 +199,10 @@ fn check_private(faults: &mut Vec<FieldError>, pointer: &str, block: CidrBlock) 
     } else if !ranges.iter().any(|range| range.contains(&block)) {
         faults.push(FieldError::new(
             pointer,
-            format!("{block} is not a private range; a network's CIDR blocks must be inside {range_names}"),
+            message!(
+                "cidr.not-private",
+                "{block} is not a private range; a network's CIDR blocks must be inside {range_names}"
+            ),
         ));
     }
 }

@@ -3,6 +3,7 @@
 use rempart_api::network::{Ports, Protocol, SecurityGroupRuleSpec, SecurityGroupSpec};
 use rempart_api::{Kind, Reference, Urn};
 
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::refusal::FieldError;
 use crate::core::spec::references::literals_among;
@@ -27,7 +28,7 @@ impl SpecRules for SecurityGroupSpec {
         let counts = [("rules", rules.len()), ("ruleRefs", self.rule_refs.as_ref().map_or(0, Vec::len))];
         for (field, count) in counts {
             if count > MAX_RULES {
-                let why = format!("must have at most {MAX_RULES} rules; got {count}");
+                let why = message!("rule.too-many", "must have at most {MAX_RULES} rules; got {count}");
                 faults.push(FieldError::new(format!("/spec/{field}"), why));
             }
         }
@@ -97,29 +98,41 @@ fn addresses<'a>(at: &str, rule: &'a SecurityGroupRuleSpec) -> Vec<(String, &'a 
 }
 
 fn check_rule(faults: &mut Vec<FieldError>, at: &str, rule: &SecurityGroupRuleSpec) {
-    let mut add = |field: &str, why: String| faults.push(FieldError::new(format!("{at}{field}"), why));
+    let mut add = |field: &str, why: Message| faults.push(FieldError::new(format!("{at}{field}"), why));
     if let Some(ports) = &rule.ports {
         if rule.protocol == Some(Protocol::Icmp) {
-            add("/ports", "icmp has no ports; omit them, or use tcp, udp or tcp+udp".to_owned());
+            add(
+                "/ports",
+                message!("rule.icmp-with-ports", "icmp has no ports; omit them, or use tcp, udp or tcp+udp"),
+            );
         }
         check_ports(ports, &mut add);
     }
     if let Some(icmp) = &rule.icmp {
         if rule.protocol.is_some_and(|protocol| protocol != Protocol::Icmp) {
-            add("/icmp", "applies only to protocol icmp".to_owned());
+            add("/icmp", message!("rule.icmp-only", "applies only to protocol icmp"));
         }
         if rule.protocol.is_none() && rule.ports.is_some() {
-            add("/icmp", "cannot be combined with ports; create two separate rules".to_owned());
+            add(
+                "/icmp",
+                message!(
+                    "rule.icmp-conflicts-with-ports",
+                    "cannot be combined with ports; create two separate rules"
+                ),
+            );
         }
         for (field, value, high) in [("/icmp/type", icmp.kind, 8), ("/icmp/code", icmp.code, 5)] {
             if !(0..=high).contains(&value) {
-                add(field, format!("must be between 0 and {high}; got {value}"));
+                add(field, message!("rule.value-out-of-range", "must be between 0 and {high}; got {value}"));
             }
         }
     }
     let peers = rule.source_ref.as_deref().unwrap_or_default();
     if peers.len() > MAX_PEERS {
-        add("/sourceRef", format!("must have at most {MAX_PEERS} peers; got {}", peers.len()));
+        add(
+            "/sourceRef",
+            message!("rule.too-many-peers", "must have at most {MAX_PEERS} peers; got {}", peers.len()),
+        );
     }
     for (position, peer) in peers.iter().enumerate().take(MAX_PEERS) {
         if let Err(why) = ReferenceTarget::classify(peer, &PEERS) {
@@ -132,35 +145,50 @@ fn check_rule(faults: &mut Vec<FieldError>, at: &str, rule: &SecurityGroupRuleSp
             let truncated: String = key.chars().take(63).collect();
             add(
                 "/annotations",
-                format!("the value of {truncated:?} has {length} characters; the maximum is 1024"),
+                message!(
+                    "field.annotation-too-long",
+                    "the value of {truncated:?} has {length} characters; the maximum is 1024"
+                ),
             );
         }
         if key.is_empty() || key.chars().count() > 256 {
-            add("/annotations", "keys must have 1 to 256 characters".to_owned());
+            add("/annotations", message!("field.key-length", "keys must have 1 to 256 characters"));
         }
     }
 }
 
-fn check_ports(ports: &Ports, add: &mut impl FnMut(&str, String)) {
+fn check_ports(ports: &Ports, add: &mut impl FnMut(&str, Message)) {
     let list = ports.list.as_deref().unwrap_or_default();
     if ports.from.is_none() && ports.to.is_none() && list.is_empty() {
-        add("/ports", "must specify at least one port (1 to 65535); omit it to match all ports".to_owned());
+        add(
+            "/ports",
+            message!(
+                "rule.ports-empty",
+                "must specify at least one port (1 to 65535); omit it to match all ports"
+            ),
+        );
     }
     let bounds = [("/ports/from", ports.from), ("/ports/to", ports.to)];
     let single = list.iter().enumerate().map(|(at, port)| (format!("/ports/list/{at}"), *port));
     let bounds = bounds.into_iter().filter_map(|(field, port)| Some((field.to_owned(), port?)));
     for (field, port) in bounds.chain(single.take(MAX_PORTS)) {
         if !(1..=65_535).contains(&port) {
-            add(&field, format!("must be between 1 and 65535; got {port}"));
+            add(&field, message!("rule.port-out-of-range", "must be between 1 and 65535; got {port}"));
         }
     }
     if list.len() > MAX_PORTS {
-        add("/ports/list", format!("must have at most {MAX_PORTS} ports; got {}", list.len()));
+        add(
+            "/ports/list",
+            message!("rule.too-many-ports", "must have at most {MAX_PORTS} ports; got {}", list.len()),
+        );
     }
     if let (Some(from), Some(to)) = (ports.from, ports.to)
         && from > to
     {
-        add("/ports/from", format!("{from} is greater than the end of the range, {to}"));
+        add(
+            "/ports/from",
+            message!("rule.range-reversed", "{from} is greater than the end of the range, {to}"),
+        );
     }
 }
 

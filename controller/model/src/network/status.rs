@@ -6,12 +6,13 @@ use serde_json::{Value, json};
 
 use super::routes::target_of;
 use super::security_groups::MAX_RULES;
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::spec::ReferenceTarget;
 use crate::core::state::State;
 
 /// Returns the status of a route or rule. It is not stored, so it is dated to the object's last change.
-fn part(object: &Object, state: Phase, why: Option<(&str, String)>) -> Value {
+fn part(object: &Object, state: Phase, why: Option<(&str, Message)>) -> Value {
     part_since(object.modified_at, state, why)
 }
 
@@ -20,21 +21,21 @@ fn held(object: &Object, target: &Object) -> Value {
     part_since(object.modified_at.max(target.created_at), Phase::Active, None)
 }
 
-fn part_since(at: Timestamp, state: Phase, why: Option<(&str, String)>) -> Value {
+fn part_since(at: Timestamp, state: Phase, why: Option<(&str, Message)>) -> Value {
     let mut status = Status::default();
     status.enter(state, at);
-    status.explain(why);
+    status.explain(why.map(|(reason, message)| (reason, message.into())));
     json!(status)
 }
 
 pub(super) fn routes(state: &State, object: &Object, table: &RouteTableSpec) -> Value {
     let network = object.urn.parent().and_then(|network| state.get(&network));
     let blocks = network.map(|network| network.blocks()).unwrap_or_default();
-    let unusable = |why: String| {
+    let unusable = |why: Message| {
         part(
             object,
             Phase::Pending,
-            Some(("TargetUnusable", format!("The route drops its packets, because {why}."))),
+            Some(("TargetUnusable", message!("route.drops", "The route drops its packets, because {why}."))),
         )
     };
     let problems = state.route_problems(object, &table.routes);
@@ -43,20 +44,25 @@ pub(super) fn routes(state: &State, object: &Object, table: &RouteTableSpec) -> 
             Ok(target) => match state.get(&target) {
                 Some(target) => problem.map_or_else(|| held(object, target), unusable),
                 // An instance or NAT gateway may be created later; a missing internet gateway did exist and was deleted.
-                None if kind != Kind::InternetGateway => {
-                    part(object, Phase::Pending, Some(("TargetMissing", format!("{target} does not exist."))))
-                }
+                None if kind != Kind::InternetGateway => part(
+                    object,
+                    Phase::Pending,
+                    Some(("TargetMissing", message!("status.not-found", "{target} does not exist."))),
+                ),
                 None => {
-                    let why = format!("{target} no longer exists.");
+                    let why = message!("status.gone", "{target} no longer exists.");
                     part(object, Phase::Error, Some(("TargetLost", why)))
                 }
             },
-            Err(error) => part(object, Phase::Error, Some(("TargetLost", error.to_string()))),
+            Err(error) => part(object, Phase::Error, Some(("TargetLost", error.to_string().into()))),
         },
         Ok(ReferenceTarget::Address(address))
             if !blocks.iter().any(|block| block.contains_address(address)) =>
         {
-            let why = format!("{address} is no longer inside the network's CIDR blocks.");
+            let why = message!(
+                "status.address-outside-network",
+                "{address} is no longer inside the network's CIDR blocks."
+            );
             part(object, Phase::Error, Some(("TargetLost", why)))
         }
         _ => problem.map_or_else(|| part(object, Phase::Active, None), unusable),
@@ -72,11 +78,11 @@ pub(super) fn rules(state: &State, object: &Object, group: &SecurityGroupSpec) -
             Ok(rule) => match state.get(&rule) {
                 Some(rule) => held(object, rule),
                 None => {
-                    let why = format!("{rule} no longer exists.");
+                    let why = message!("status.gone", "{rule} no longer exists.");
                     part(object, Phase::Error, Some(("RuleLost", why)))
                 }
             },
-            Err(error) => part(object, Phase::Error, Some(("RuleLost", error.to_string()))),
+            Err(error) => part(object, Phase::Error, Some(("RuleLost", error.to_string().into()))),
         }
     });
     own.chain(referenced).take(MAX_RULES).collect()

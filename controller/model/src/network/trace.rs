@@ -7,6 +7,7 @@ pub(crate) mod admission;
 mod balancer;
 mod external;
 mod filter;
+mod internet;
 mod liveness;
 mod routers;
 
@@ -16,13 +17,12 @@ use rempart_api::network::Direction;
 use rempart_api::trace::{Connection, Trace, TraceStep};
 use rempart_api::{Kind, Urn};
 
-use super::address_pools::is_host_range;
-use super::desired::groups::single_address;
-use super::desired::{GuestRoutes, PlacedNic, collection_in, network_of};
+use super::desired::{GuestRoutes, PlacedNic};
 use super::policy::is_public;
 use super::routes::routers::Routers;
 use crate::core::agents::AgentFeature;
 use crate::core::cidr_block::{CidrBlock, address_of, number_of, parse_address};
+use crate::core::message::Message;
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::state::State;
@@ -34,7 +34,7 @@ use filter::Traffic;
 /// # Errors
 /// `to` is neither an address nor an instance or a load balancer of the workspace.
 pub fn trace(state: &State, instance: &Object, connection: &Connection) -> Result<Trace, Refusal> {
-    let refuse = |why: String| Refusal::invalid(vec![FieldError::new("/to", why)]);
+    let refuse = |why: Message| Refusal::invalid(vec![FieldError::new("/to", why)]);
     let (to, address) = (&connection.to, parse_address(&connection.to));
     if connection.inbound {
         return Ok(trace_inbound(state, instance, connection, address.map_err(refuse)?));
@@ -50,12 +50,17 @@ pub fn trace(state: &State, instance: &Object, connection: &Connection) -> Resul
         let balancer = state
             .get(&instance.urn.sibling(Kind::LoadBalancer, to))
             .and_then(|object| state.balancer(object));
-        let unknown = || refuse(format!("{to:?} is neither an IP address nor an instance in this workspace"));
+        let unknown = || {
+            refuse(message!(
+                "trace.unknown-endpoint",
+                "{to:?} is neither an IP address nor an instance in this workspace"
+            ))
+        };
         let balancer = balancer.ok_or_else(unknown)?;
         return Ok(Tracer::follow(state, connection, |path| path.send_to_balancer(instance, &balancer)));
     };
     if state.targets(peer, Kind::Nic).next().is_none() {
-        return Err(refuse(format!("{to} has no network interface")));
+        return Err(refuse(message!("trace.no-nic", "{to} has no network interface")));
     }
     Ok(Tracer::follow(state, connection, |path| path.send_to_instance(instance, peer)))
 }
@@ -70,14 +75,20 @@ pub fn trace_to_public_address(
     public: IpAddr,
     connection: &Connection,
 ) -> Result<Trace, Refusal> {
-    let refuse = |why: String| Refusal::invalid(vec![FieldError::new("/to", why)]);
+    let refuse = |why: Message| Refusal::invalid(vec![FieldError::new("/to", why)]);
     let source = match parse_address(&connection.to).map_err(refuse)? {
         source if source.is_unspecified() => any_address_like(public),
         source if source.is_ipv4() == public.is_ipv4() => source,
-        source => return Err(refuse(format!("{source} and {public} are of different IP versions"))),
+        source => {
+            return Err(refuse(message!(
+                "route.family-mismatch",
+                "{source} and {public} are of different IP versions"
+            )));
+        }
     };
     let Some(resource) = public_ip(state, neighbour, public) else {
-        return Err(refuse(format!(
+        return Err(refuse(message!(
+            "trace.foreign-public-address",
             "{public} is not a public IP of this workspace; specify an instance instead"
         )));
     };
@@ -100,7 +111,12 @@ fn trace_inbound(state: &State, instance: &Object, connection: &Connection, sour
         .flatten()
         .or(direct)
         .unwrap_or_else(|| {
-            let why = format!("{} has no public {} address", instance.urn.name(), number_of(source).0);
+            let why = message!(
+                "trace.no-public-address",
+                "{} has no public {} address",
+                instance.urn.name(),
+                number_of(source).0
+            );
             Trace { passes: false, steps: vec![blocked(Some(&instance.urn), why)] }
         })
 }
@@ -120,8 +136,13 @@ fn any_address_like(address: IpAddr) -> IpAddr {
     address_of(number_of(address).0, 0)
 }
 
-fn blocked(resource: Option<&Urn>, message: String) -> TraceStep {
-    TraceStep { passes: false, reference: resource.map(Urn::to_string), message }
+fn blocked(resource: Option<&Urn>, message: Message) -> TraceStep {
+    TraceStep {
+        passes: false,
+        reference: resource.map(Urn::to_string),
+        message: message.to_string(),
+        message_id: message.id(),
+    }
 }
 
 /// The result of part of a path. The error is the step that ends the trace.
@@ -149,7 +170,7 @@ impl<'a> Tracer<'a> {
         Trace { passes: end.is_none(), steps: path.steps.into_iter().chain(end).collect() }
     }
 
-    fn pass(&mut self, resource: Option<&Urn>, message: String) {
+    fn pass(&mut self, resource: Option<&Urn>, message: Message) {
         self.steps.push(TraceStep { passes: true, ..blocked(resource, message) });
     }
 
@@ -169,7 +190,10 @@ impl<'a> Tracer<'a> {
         let usable = addresses.iter().find(|(address, _)| own.default_for(*address).is_some());
         let Some((to, network)) = usable.or(addresses.first()).copied() else {
             let (name, peer_name) = (instance.urn.name(), peer.urn.name());
-            let why = format!("{peer_name} shares no network with {name} and has no public IP");
+            let why = message!(
+                "trace.no-shared-network",
+                "{peer_name} shares no network with {name} and has no public IP"
+            );
             return Err(blocked(Some(&peer.urn), why));
         };
         if instance.uid != peer.uid && own.is_local(to) {
@@ -183,18 +207,28 @@ impl<'a> Tracer<'a> {
         let (state, name) = (self.state, instance.urn.name());
         let routes = GuestRoutes::of(state, instance);
         let Some(primary) = routes.nics().first() else {
-            return Err(blocked(Some(&instance.urn), format!("{name} has no network interface")));
+            return Err(blocked(
+                Some(&instance.urn),
+                message!("trace.no-nic", "{name} has no network interface"),
+            ));
         };
         self.obstacles.extend(liveness::obstacle(state, instance, &routes, to));
         if routes.is_local(to) {
             self.pass(
                 Some(&instance.urn),
-                format!("{to} is an address of {name} itself, so no packet leaves the guest"),
+                message!(
+                    "trace.own-address",
+                    "{to} is an address of {name} itself, so no packet leaves the guest"
+                ),
             );
             return Ok(());
         }
         let Some((nic, source)) = routes.to(to).and_then(|nic| Some((nic, nic.source_for(to)?))) else {
-            let why = format!("the instance has no {} address from which to reach {to}", number_of(to).0);
+            let why = message!(
+                "trace.family-missing",
+                "the instance has no {} address from which to reach {to}",
+                number_of(to).0
+            );
             return Err(blocked(Some(&primary.nic.urn), why));
         };
         let reaches_peer = |network: &Urn| match peer_network {
@@ -203,7 +237,8 @@ impl<'a> Tracer<'a> {
         };
         let is_internal = reaches_peer(&nic.network);
         if !is_internal && let Some(other) = routes.nics().iter().find(|other| reaches_peer(&other.network)) {
-            let why = format!(
+            let why = message!(
+                "trace.wrong-nic",
                 "{name} sends packets for {to} through NIC {}, which is in another network; add a route through NIC {} in the guest",
                 nic.nic.urn.name(),
                 other.nic.urn.name()
@@ -212,9 +247,12 @@ impl<'a> Tracer<'a> {
         }
         let members = state.members(&nic.network);
         let Some(own) = members.iter().find(|member| member.nic.uid == nic.nic.uid) else {
-            return Err(blocked(Some(&instance.urn), format!("{name} has not been placed on a host yet")));
+            return Err(blocked(
+                Some(&instance.urn),
+                message!("trace.no-host", "{name} has not been placed on a host yet"),
+            ));
         };
-        self.pass(Some(&own.nic.urn), format!("{name} sends from {source} to {to}"));
+        self.pass(Some(&own.nic.urn), message!("trace.source-address", "{name} sends from {source} to {to}"));
         self.filter(own, &members, Direction::Egress, to)?;
 
         if let Some(balancer) =
@@ -230,7 +268,7 @@ impl<'a> Tracer<'a> {
             return self.leave(own, &nic.network, to);
         }
         let Some(peer) = members.iter().find(|member| member.detail.addresses.contains(&to)) else {
-            let why = format!("no instance in the network has the address {to}");
+            let why = message!("trace.address-unassigned", "no instance in the network has the address {to}");
             return Err(blocked(Some(&nic.network), why));
         };
         self.deliver(&routers, [own, peer], &members, [source, to])
@@ -241,8 +279,11 @@ impl<'a> Tracer<'a> {
         let version =
             |host| self.state.network_settings(host).map(|carrier| carrier.tunnel_address.is_ipv4());
         if version(own).is_none() || version(own) != version(peer) {
-            let why = "there is no tunnel between the hosts of the two instances; an operator must check their tunnel-address \
-                settings";
+            let why = message!(
+                "trace.no-tunnel",
+                "there is no tunnel between the hosts of the two instances; an operator must check their tunnel-address \
+                settings"
+            );
             return Err(blocked(None, why.to_owned()));
         }
         Ok(())
@@ -255,148 +296,11 @@ impl<'a> Tracer<'a> {
         }
         let (urn, noun) = (&nic.instance.urn, feature.noun());
         let name = urn.name();
-        let why =
-            format!("the agent on the host of {name} is too old for {noun}; ask your operator to upgrade it");
-        Err(blocked(Some(urn), why))
-    }
-
-    /// Follows the packet out of its network, and back in if `to` is a public address of the same workspace.
-    fn leave(&mut self, own: &PlacedNic<'_>, network: &Urn, to: IpAddr) -> TraceResult {
-        if !is_host_range(single_address(to)) {
-            return Err(blocked(None, format!("{to} is not a valid destination address")));
-        }
-        // Every agent closes the private ranges, but only recent ones close the servers and port 25.
-        let has_policy = !self.state.lacks(own.host, AgentFeature::NetworkPolicy);
-        if has_policy || !is_public(to) {
-            self.check_destination(network, to)?;
-        }
-        if !self.state.get(&own.detail.subnet).is_some_and(|subnet| self.has_route(subnet, to)) {
-            let why = format!("its route table has no route to {to} through an internet gateway");
-            return Err(blocked(Some(&own.detail.subnet), why));
-        }
-        self.check_uplink(own.host, to)?;
-        if has_policy {
-            self.check_smtp(network)?;
-        }
-        // Of several public addresses, the host translates to the last.
-        let public = self
-            .state
-            .public_addresses(own.nic)
-            .filter(|public| public.is_ipv4() == to.is_ipv4() && self.state.serves_address(own.host, *public))
-            .last();
-        if self.traffic.is_vxlan()
-            && public.is_none()
-            && self.state.network_settings(own.host).is_some_and(|host| !host.outside)
-        {
-            return Err(blocked(
-                None,
-                "UDP port 4789 is reserved for the tunnels of the host; use another port, or a public IP"
-                    .to_owned(),
-            ));
-        }
-        let translated = if public.is_some() { "its public IP" } else { "an address of its host" };
-        self.pass(
-            Some(&own.detail.subnet),
-            format!("traffic leaves through an internet gateway, translated to {translated}"),
+        let why = message!(
+            "agent.trace",
+            "the agent on the host of {name} is too old for {noun}; ask your operator to upgrade it"
         );
-        self.cross_internet(network, public.unwrap_or(any_address_like(to)), to)
-    }
-
-    /// Follows a packet that has left `network` with the address `source`.
-    fn cross_internet(&mut self, network: &Urn, source: IpAddr, to: IpAddr) -> TraceResult {
-        match public_ip(self.state, network, to) {
-            Some(resource) => {
-                let note = format!(
-                    "the operator's blocked ranges are not checked; if they include {to}, the host drops the traffic"
-                );
-                self.pass(None, note);
-                self.enter(resource, to, source)
-            }
-            None => {
-                let note = "this workspace allows the traffic; the operator's blocked ranges and the destination are not checked";
-                self.pass(None, note.to_owned());
-                Ok(())
-            }
-        }
-    }
-
-    /// Follows a packet from `source`, outside of the network, to a public address.
-    fn enter(&mut self, public_ip: &Object, public: IpAddr, source: IpAddr) -> TraceResult {
-        let state = self.state;
-        if let Some(gateway) =
-            state.referrers(&public_ip.urn).find(|user| user.urn.kind() == Kind::NatGateway)
-        {
-            let why = format!(
-                "{public} belongs to NAT gateway {}, which accepts no inbound connections",
-                gateway.urn.name()
-            );
-            return Err(blocked(Some(&gateway.urn), why));
-        }
-        let unused = || {
-            blocked(
-                Some(&public_ip.urn),
-                format!("{public} is not attached to an instance that has been placed on a host"),
-            )
-        };
-        let nic =
-            state.referrers(&public_ip.urn).find(|user| user.urn.kind() == Kind::Nic).ok_or_else(unused)?;
-        let network = network_of(nic).ok_or_else(unused)?;
-        let members = state.members(&network);
-        if let Some(balancer) = state.referrers(&nic.urn).find_map(|user| state.balancer(user)) {
-            return self.enter_balancer(&balancer, nic, &members, [source, public]);
-        }
-        let member = members.iter().find(|member| member.nic.uid == nic.uid).ok_or_else(unused)?;
-        self.pass(Some(&nic.urn), format!("{} has the public IP {public}", member.instance.urn.name()));
-        let Some(private) = member.detail.dhcp_addresses().find(|own| own.is_ipv4() == public.is_ipv4())
-        else {
-            let why =
-                format!("the NIC has no private {} address for {public} to map to", number_of(public).0);
-            return Err(blocked(Some(&nic.urn), why));
-        };
-        self.admit_external(&member.detail.subnet, &network, member.host, [source, public])?;
-        // Unless an internet gateway has the route for the replies, the host must know the other kinds of routes.
-        let mut subnets = state.collection(&collection_in(&network, Kind::Subnet));
-        if !subnets.any(|subnet| self.has_route(subnet, source)) {
-            self.check_agent(member, AgentFeature::CustomRoutes)?;
-        }
-        self.arrive(member, &members, source, private)
-    }
-
-    /// Checks that packets from `source` to a public address can enter `subnet` on `host`, and that their replies can leave.
-    fn admit_external(
-        &mut self,
-        subnet: &Urn,
-        network: &Urn,
-        host: &str,
-        [source, public]: [IpAddr; 2],
-    ) -> TraceResult {
-        let state = self.state;
-        let routes = state.get(subnet).map(|subnet| state.internet_routes(subnet)).unwrap_or_default();
-        if routes.iter().all(|(_, egress_only)| *egress_only) {
-            let why = format!(
-                "its subnet has no route to an internet gateway that allows inbound connections to {public}"
-            );
-            return Err(blocked(Some(subnet), why));
-        }
-        self.check_public_address(host, public)?;
-        if self.blocks(network).iter().any(|block| block.contains_address(source)) {
-            let why = format!(
-                "{source} is inside the instance's own network and is not accepted as an external source address"
-            );
-            return Err(blocked(Some(network), why));
-        }
-        // A host has one routing table for a network, so replies may use the route of any subnet, whatever its target.
-        let routers = Routers::of(state, network, &[]);
-
-        if !state.collection(&collection_in(network, Kind::Subnet)).any(|subnet| {
-            routers.routes_of(subnet).iter().any(|(destination, _)| destination.contains_address(source))
-        }) {
-            let why = format!(
-                "its route table has no route for replies to {source}; add one to an internet gateway"
-            );
-            return Err(blocked(Some(subnet), why));
-        }
-        Ok(())
+        Err(blocked(Some(urn), why))
     }
 
     /// Follows a packet from `source` into the guest that has the address `to`, and its reply out again.
@@ -411,7 +315,8 @@ impl<'a> Tracer<'a> {
         let (instance, nic) = (member.instance, &member.nic.urn);
         let (name, routes) = (instance.urn.name(), GuestRoutes::of(self.state, instance));
         if !member.detail.dhcp_addresses().any(|address| address == to) {
-            let why = format!(
+            let why = message!(
+                "trace.secondary-address",
                 "DHCP assigns only a NIC's first IPv4 address; {to} works only if you add it in the guest of {name}"
             );
             return Err(blocked(Some(nic), why));
@@ -420,7 +325,8 @@ impl<'a> Tracer<'a> {
             return Err(address_conflict(instance, source));
         }
         if let Some(other) = routes.to(source).filter(|other| other.nic.urn != *nic) {
-            let why = format!(
+            let why = message!(
+                "trace.asymmetric-route",
                 "{name} receives it on NIC {} but replies through NIC {}, which drops the reply; use that NIC instead, or configure \
                  source-based routing in the guest",
                 nic.name(),
@@ -442,7 +348,8 @@ impl<'a> Tracer<'a> {
 
 fn address_conflict(instance: &Object, address: IpAddr) -> TraceStep {
     let name = instance.urn.name();
-    let why = format!(
+    let why = message!(
+        "trace.ambiguous-address",
         "{name} also has the address {address} in another network; use networks with non-overlapping CIDR blocks"
     );
     blocked(Some(&instance.urn), why)

@@ -31,9 +31,10 @@ impl State {
             u32::try_from(free).ok().filter(|free| *free <= LAST_VNI)
         });
         found.map(Some).ok_or_else(|| {
-            Refusal::conflict(
-                "this installation has reached the maximum number of networks; delete one first",
-            )
+            Refusal::conflict(message!(
+                "network.limit-reached",
+                "this installation has reached the maximum number of networks; delete one first"
+            ))
         })
     }
 

@@ -59,7 +59,13 @@ impl Plan<CreateNetwork, NetworkSpec> for Planner<'_> {
             let prefix = cidr.split_once('/').and_then(|(_, prefix)| prefix.parse::<u8>().ok());
             let prefix = prefix.filter(|prefix| *prefix <= 28);
             let prefix = prefix.ok_or_else(|| {
-                invalid("/cidr", "must be an IPv4 block of /28 or larger, such as 10.20.0.0/16")
+                invalid(
+                    "/cidr",
+                    message!(
+                        "create-network.invalid-block",
+                        "must be an IPv4 block of /28 or larger, such as 10.20.0.0/16"
+                    ),
+                )
             })?;
             layout.cidr.ipv4 = Some(cidr.clone());
             layout.subnet_cidr.ipv4 = Some(format!("0.0.0.0/{}", (prefix + 4).min(29)));
@@ -179,7 +185,10 @@ impl Planner<'_> {
             return self.complete_network(&network, &NetworkLayout::automatic(&network), Some(&workspace));
         }
         self.existing(&network)?;
-        let why = format!("{network} has no subnet for zone {zone}; add one, or choose another network");
+        let why = message!(
+            "attach-nic.no-subnet",
+            "{network} has no subnet for zone {zone}; add one, or choose another network"
+        );
         let subnets = inside(&network, Kind::Subnet, network.name());
         Err(Refusal::new(RefusalClass::NotFound, why).with_code(ErrorCode::NotFound, [subnets]))
     }
@@ -189,7 +198,7 @@ impl Planner<'_> {
         if names.len() > 16 {
             return Err(invalid(
                 "/network/securityGroups",
-                format!("must have at most 16 items; got {}", names.len()),
+                message!("attach-nic.too-many-groups", "must have at most 16 items; got {}", names.len()),
             ));
         }
         let default = [DEFAULT_NETWORK.to_owned()];
@@ -218,7 +227,8 @@ impl Planner<'_> {
             None => self.create(put, Some(&workspace_of(&group)))?,
             // The tenant may have changed the group on purpose, so it is never overwritten.
             Some(existing) if existing.spec != put.spec => {
-                self.warn(format!(
+                self.warn(message!(
+                    "workflow.web-group-changed",
                     "{group} has been changed; check that it allows exactly the ports that you expect"
                 ));
             }

@@ -24,7 +24,10 @@ impl SpecRules for ImageSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let Some(source) = &self.source else { return };
         if self.block_storage_ref != no_volume() {
-            faults.push(FieldError::new("/spec/source", "cannot be combined with blockStorageRef"));
+            faults.push(FieldError::new(
+                "/spec/source",
+                message!("pull.both", "cannot be combined with blockStorageRef"),
+            ));
         }
         download::check_source(source, faults);
     }

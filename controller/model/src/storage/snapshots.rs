@@ -50,7 +50,8 @@ impl Tx {
             let (size_gb, detail) = self.check_snapshot_source(Operation::TakeSnapshot, volume)?;
             host = detail.work.placement().map(|placement| placement.host.clone());
             if self.state.snapshots_of(&volume.urn).count() >= MAX_SNAPSHOTS {
-                let why = format!(
+                let why = message!(
+                    "snapshot.limit",
                     "{} already has the maximum of {MAX_SNAPSHOTS} snapshots; delete one first",
                     volume.urn
                 );
@@ -68,7 +69,8 @@ impl Tx {
         if let Some(host) = host
             && !self.has_space(&space, &host)?
         {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "snapshot.no-capacity",
                 "not enough free space for another {more_gb} GB where the volumes are stored: a snapshot can grow as large as \
                  its volumes; delete another snapshot first"
             )));
@@ -109,17 +111,19 @@ impl Tx {
         let (crate::core::spec::Spec::BlockStorage(spec), Detail::Volume(detail)) =
             (&volume.spec, &volume.detail)
         else {
-            return Err(Refusal::conflict(format!("{urn} is not a volume")));
+            return Err(Refusal::conflict(message!("volume.not-a-volume", "{urn} is not a volume")));
         };
         check_data_exists(urn, detail)?;
         if detail.work.placement().is_none() || !detail.work.is_provisioned() {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "snapshot.volume-not-created",
                 "{urn} has no data of its own yet: it is provisioned when an instance first uses it; try again when that \
                  instance is active"
             )).with_code(ErrorCode::NotProvisioned, []));
         }
         if detail.customer_key.as_ref().is_some_and(|key| key.secret.is_empty()) {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "volume.locked",
                 "{urn} has not received its encryption key; unlock it first"
             )));
         }

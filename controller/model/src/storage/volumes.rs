@@ -35,9 +35,11 @@ impl SpecRules for BlockStorageSpec {
         if self.size_gb < old.size_gb {
             faults.push(FieldError::new(
                 "/spec/sizeGB",
-                format!(
+                message!(
+                    "volume.cannot-shrink",
                     "a volume cannot shrink: its current size is {} GB; got {} GB",
-                    old.size_gb, self.size_gb
+                    old.size_gb,
+                    self.size_gb
                 ),
             ));
         }

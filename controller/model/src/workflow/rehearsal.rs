@@ -65,12 +65,17 @@ impl Rehearsal for Planner<'_> {
             None if placement::choose(self.state(), &instance).is_some() => return,
             Some(GatherStep::Move { .. } | GatherStep::Wait(_)) => return,
             None if !self.state().wanted_features(&instance).is_empty() => {
-                format!("no host can currently run {urn}, so it waits for one; its status gives the reason")
+                message!(
+                    "agent.no-host-warning",
+                    "no host can currently run {urn}, so it waits for one; its status gives the reason"
+                )
             }
-            None => format!(
+            None => message!(
+                "workflow.no-host",
                 "no host can currently run {urn}, so it waits for one; a smaller SKU or another zone may be available"
             ),
-            Some(_) => format!(
+            Some(_) => message!(
+                "gather.no-host",
                 "no host can currently run {urn} with its volumes, so it waits for one; its status gives the reason"
             ),
         };

@@ -66,7 +66,12 @@ pub(crate) fn record_entry(state: &State, applied: &ApplyResult) {
 pub(crate) fn record_plan(plan: &Result<workflow::Planned, Refusal>) {
     TRANSCRIPT.with_borrow_mut(|transcript| {
         let Some(transcript) = transcript else { return };
-        let plan = plan.as_ref().map(|plan| (&plan.batch, &plan.changes, &plan.warnings));
+        let plan = plan.as_ref().map(|plan| {
+            let warnings = Vec::from_iter(
+                plan.warnings.iter().map(|own| json!({"message": own.as_str(), "messageId": own.id()})),
+            );
+            (&plan.batch, &plan.changes, warnings)
+        });
         transcript.write("plan".into(), json!(plan).to_string());
     });
 }

@@ -20,7 +20,7 @@ use rempart_api::session::device::{
 };
 use rempart_api::session::{SessionClient, SessionSpec};
 use rempart_api::user::Confirmed;
-use rempart_model::{NewSession, SessionCommand, TokenUse};
+use rempart_model::{Message, NewSession, SessionCommand, TokenUse, message};
 use uuid::Uuid;
 
 use super::{console_url, device, not_signed, redeem, region, timestamp};
@@ -33,8 +33,10 @@ use crate::http::{HttpSettings, call_as, caller, uncached};
 use crate::service::{Call, Caller, LoginCall, Reply};
 
 const POLL_INTERVAL_SECONDS: u64 = 2;
-const COLLECTED: &str =
-    "the token of this login was already sent, so the login has been cancelled; run rempart login again";
+const COLLECTED: Message = message!(
+    "login.collected",
+    "the token of this login was already sent, so the login has been cancelled; run rempart login again"
+);
 const UNKNOWN_CODE: &str = "no login is waiting with this code; check the code, or run rempart login again";
 
 pub(in crate::http) fn logins() -> MethodRouter<Arc<HttpSettings>> {
@@ -107,7 +109,7 @@ async fn poll(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<
                 return Err(forbidden(if is_collected {
                     COLLECTED
                 } else {
-                    "the login was denied in the web console"
+                    "the login was denied in the web console".into()
                 }));
             }
             ask_leader(settings, &context, LoginCall::Announce(Box::new(login))).await?;
@@ -158,7 +160,7 @@ async fn find(
     let login = ask_leader(settings, context, LoginCall::Find(canonical(code))).await?;
     let login = login.filter(|login| !state.core().redeemed.contains_key(&login.id));
     let login = login.ok_or_else(|| {
-        ApiError::Custom(StatusCode::NOT_FOUND, ProblemType::ResourceNotFound, UNKNOWN_CODE.to_owned())
+        ApiError::Custom(StatusCode::NOT_FOUND, ProblemType::ResourceNotFound, UNKNOWN_CODE.into())
     })?;
     let own = caller.proof.session_id().and_then(|id| state.by_uid(id)?.session());
     let (own, detail) = own

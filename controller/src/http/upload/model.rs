@@ -41,7 +41,7 @@ pub(super) async fn receive(
             let why = format!(
                 "the file exceeds {limit_bytes} bytes; raise the controllers' setting upload-max-bytes"
             );
-            ApiError::Custom(StatusCode::PAYLOAD_TOO_LARGE, ProblemType::InvalidRequest, why)
+            ApiError::Custom(StatusCode::PAYLOAD_TOO_LARGE, ProblemType::InvalidRequest, why.into())
         }
         other => other,
     })?;

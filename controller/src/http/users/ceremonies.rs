@@ -13,7 +13,7 @@ use rempart_api::Timestamp;
 use rempart_api::user::{
     BeginCeremony, Ceremony, Confirmed, CredentialsResult, FinishCeremony, PasskeySupport,
 };
-use rempart_model::{SecretKind, State, StoredPasskey, TokenUse, UserDetail, UserEvent};
+use rempart_model::{Message, SecretKind, State, StoredPasskey, TokenUse, UserDetail, UserEvent, message};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -142,7 +142,10 @@ async fn sign_in(
     else {
         return Err(forbidden(match restore_of(&state, uid) {
             Some(_) => ACCOUNT_NOT_RESTORED,
-            None => "The account of this passkey has been deleted. Contact your operator.",
+            None => message!(
+                "passkey.deleted",
+                "The account of this passkey has been deleted. Contact your operator."
+            ),
         }));
     };
     let passkey = credentials.passkeys.iter().find(|(passkey, _)| passkey.id == assertion.passkey_id);
@@ -157,8 +160,11 @@ async fn sign_in(
     Ok(([cookie], uncached(CredentialsResult::default())).into_response())
 }
 
-const ACCOUNT_NOT_RESTORED: &str = "The account of this passkey has been deleted, or is newer than the backup from which this cloud was \
-                                    restored. Ask your operator for an invitation.";
+const ACCOUNT_NOT_RESTORED: Message = message!(
+    "passkey.not-restored",
+    "The account of this passkey has been deleted, or is newer than the backup from which this cloud was \
+                                    restored. Ask your operator for an invitation."
+);
 
 /// Returns the time of a restore of the control plane that came after the creation of an account, which its uid records.
 fn restore_of(state: &State, uid: Uuid) -> Option<Timestamp> {
@@ -166,21 +172,26 @@ fn restore_of(state: &State, uid: Uuid) -> Option<Timestamp> {
 }
 
 /// Names the latest event that can have removed a passkey. Only the account's passkeys know its uid, so this tells a stranger nothing.
-fn explain_unknown_passkey(credentials: &UserDetail, restored_at: Option<Timestamp>) -> String {
+fn explain_unknown_passkey(credentials: &UserDetail, restored_at: Option<Timestamp>) -> Message {
     let reset_at = credentials.resets.last().map(|reset| reset.at);
     match reset_at.max(credentials.recovered_at).max(restored_at) {
-        Some(at) if Some(at) == restored_at => format!(
+        Some(at) if Some(at) == restored_at => message!(
+            "passkey.restored",
             "This passkey was removed, or is newer than the backup from which this cloud was restored at {at}. Use an older passkey or recovery code, or contact your operator."
         ),
-        Some(at) if Some(at) == reset_at => format!(
+        Some(at) if Some(at) == reset_at => message!(
+            "passkey.reset",
             "This passkey no longer belongs to its account. An operator reset the account at {at}. If you did not ask for that, contact your operator."
         ),
-        Some(at) => format!(
+        Some(at) => message!(
+            "passkey.recovered",
             "This passkey no longer belongs to its account. A recovery code was used at {at}. If that was not you, contact your operator."
         ),
         None => {
-            "This passkey no longer belongs to its account. If you did not remove it, contact your operator."
-                .to_owned()
+            message!(
+                "passkey.removed",
+                "This passkey no longer belongs to its account. If you did not remove it, contact your operator."
+            )
         }
     }
 }

@@ -10,7 +10,7 @@ use axum::http::Request as HttpRequest;
 use axum::response::Response;
 use axum::routing::{MethodRouter, post};
 use rempart_api::user::FinishCeremony;
-use rempart_model::{State, TokenUse, UserDetail};
+use rempart_model::{State, TokenUse, UserDetail, message};
 use serde::de::IgnoredAny;
 
 use super::ceremonies::refused;
@@ -30,7 +30,12 @@ pub(in crate::http) fn confirmations() -> MethodRouter<Arc<HttpSettings>> {
 fn account_of<'a>(state: &'a State, caller: &Caller) -> Result<(Account, &'a UserDetail), ApiError> {
     let found =
         state.user_of(&caller.subject).and_then(|user| Some((Account::of(user)?, user.credentials()?)));
-    found.ok_or_else(|| forbidden("you did not sign in with a passkey, so you have no passkeys here"))
+    found.ok_or_else(|| {
+        forbidden(message!(
+            "passkey.no-account",
+            "you did not sign in with a passkey, so you have no passkeys here"
+        ))
+    })
 }
 
 /// Returns the credential IDs of the caller's passkeys.
@@ -61,7 +66,10 @@ pub(in crate::http) async fn verify(
     let state = settings.service.state_for(caller).await.map_err(ApiError::Service)?;
     let (account, credentials) = account_of(&state, caller)?;
     let confirmation = confirmation.ok_or_else(|| {
-        forbidden("this request must be confirmed with a passkey; reload the page and try again")
+        forbidden(message!(
+            "passkey.unconfirmed",
+            "this request must be confirmed with a passkey; reload the page and try again"
+        ))
     })?;
     let party = relying_party(settings)?;
     let assertion =
@@ -70,8 +78,12 @@ pub(in crate::http) async fn verify(
             _ => return Err(refused(PasskeyError::Expired)),
         };
     let passkey = credentials.passkeys.iter().find(|(passkey, _)| passkey.id == assertion.passkey_id);
-    let (passkey, _) =
-        passkey.ok_or_else(|| forbidden("this passkey does not belong to your account; use another one"))?;
+    let (passkey, _) = passkey.ok_or_else(|| {
+        forbidden(message!(
+            "passkey.other-account",
+            "this passkey does not belong to your account; use another one"
+        ))
+    })?;
     party.verify(&assertion, &passkey.credential).map_err(refused)?;
     let once = TokenUse { id: assertion.id, expires_at: timestamp(assertion.expires_unix_s) };
     redeem(settings, context, caller.clone(), "confirmation", once).await?;

@@ -12,8 +12,8 @@ use rempart_api::session::SignInLink;
 use rempart_api::user::{Invite, Onboarding, SUBJECT_PREFIX};
 use rempart_api::{Kind, ProblemType, Timestamp, Urn, check_name, check_short_name};
 use rempart_model::{
-    FieldError, INVITATION_LIFETIME_MS, InvitedAccount, MemberCommand, MemberEvent, Refusal, SecretKind,
-    State, UserEvent,
+    FieldError, INVITATION_LIFETIME_MS, InvitedAccount, MemberCommand, MemberEvent, Message, Refusal,
+    SecretKind, State, UserEvent, message,
 };
 use uuid::Uuid;
 
@@ -26,8 +26,11 @@ use crate::http::{HttpSettings, call_as, caller, read, uncached};
 use crate::service::{Call, ServiceError};
 
 /// The same answer for an unknown account, so that nobody can find out which ones exist.
-const UNKNOWN_SECRET: &str = "this invitation or recovery code is wrong, has expired or has already been used; if you did not use it \
-                              yourself, tell your operator";
+const UNKNOWN_SECRET: Message = message!(
+    "passkey.unknown-secret",
+    "this invitation or recovery code is wrong, has expired or has already been used; if you did not use it \
+                              yourself, tell your operator"
+);
 
 pub(in crate::http) fn invitation() -> MethodRouter<Arc<HttpSettings>> {
     post(invite).fallback(|request| method_not_allowed(request, "POST"))
@@ -48,8 +51,10 @@ pub(in crate::http) fn memberships() -> MethodRouter<Arc<HttpSettings>> {
 /// Creates the link for an account, and returns it with the digest of its secret.
 fn new_link(settings: &HttpSettings, name: &str, uid: Uuid) -> Result<(SignInLink, String), ApiError> {
     if settings.authenticator.is_foreign(&format!("{SUBJECT_PREFIX}{name}")) {
-        let why =
-            "an identity provider has the prefix user, which accounts need; give it another prefix first";
+        let why = message!(
+            "passkey.prefix-taken",
+            "an identity provider has the prefix user, which accounts need; give it another prefix first"
+        );
         return Err(ApiError::Custom(StatusCode::CONFLICT, ProblemType::ResourceConflict, why.to_owned()));
     }
     let (origin, secret) = (&relying_party(settings)?.origin, secrets::generate(6)?);
@@ -70,7 +75,10 @@ pub(super) fn new_account(
     if let Some(length) =
         display_name.as_ref().map(|text| text.chars().count()).filter(|length| !(1..=128).contains(length))
     {
-        return Err(invalid("/displayName", format!("must have 1 to 128 characters; got {length}")));
+        return Err(invalid(
+            "/displayName",
+            message!("invitation.name-length", "must have 1 to 128 characters; got {length}"),
+        ));
     }
     let uid = Uuid::now_v7();
     let (link, digest) = new_link(settings, &name, uid)?;
@@ -83,8 +91,9 @@ pub(super) fn invalid(pointer: &str, why: impl std::fmt::Display) -> ApiError {
 
 /// Parses a body that holds no secret, so that the refusal can name the mistake.
 pub(super) fn parse<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
-    serde_json::from_slice(bytes)
-        .map_err(|error| ApiError::BadRequest(format!("cannot read the body: {error}")))
+    serde_json::from_slice(bytes).map_err(|error| {
+        ApiError::BadRequest(message!("request.body-unreadable", "cannot read the body: {error}"))
+    })
 }
 
 pub(super) fn member_call(tenant: &str, event: MemberEvent) -> Call {
@@ -182,10 +191,12 @@ async fn join(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<
         let caller = caller(settings, &context, &head.headers).await?;
         let link = read_json(&head.headers, body).await?;
         let (info, event) = open(settings, &link).await?;
-        let tenant = info
-            .tenant
-            .as_ref()
-            .ok_or_else(|| forbidden("this invitation is for a new account; create a passkey with it"))?;
+        let tenant = info.tenant.as_ref().ok_or_else(|| {
+            forbidden(message!(
+                "invitation.new-account-only",
+                "this invitation is for a new account; create a passkey with it"
+            ))
+        })?;
         call_as(settings, &context, caller, member_call(tenant, event)).await?;
         Ok(uncached(info))
     })

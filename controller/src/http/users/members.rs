@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use rempart_api::check_name;
 use rempart_api::member::{InviteMember, MemberInvitation};
-use rempart_model::{ImageAccess, MemberEvent, State};
+use rempart_model::{ImageAccess, MemberEvent, State, message};
 use serde::Deserialize;
 use uuid::Uuid;
 
@@ -97,7 +97,7 @@ async fn invite(
         workspaces.iter().try_for_each(|name| check_name(name)).map_err(|why| invalid("/workspaces", why))?;
         // A role in the whole tenant would include the images that the owner wants to withhold.
         if no_images && workspaces.is_empty() {
-            return Err(invalid("/workspaces", "is required"));
+            return Err(invalid("/workspaces", message!("field.required", "is required")));
         }
         let name =
             format!("{}-{}", name_stem(&display_name), &secrets::normalise(&secrets::generate(2)?)[..8]);
@@ -134,7 +134,10 @@ async fn remove(
         let (head, _) = request.into_parts();
         let caller = owner(settings, &context, &head.headers, &tenant).await?;
         let Ok(Query(RemovalQuery { subject })) = Query::try_from_uri(&head.uri) else {
-            return Err(ApiError::InvalidParameter("subject".to_owned(), "is required".to_owned()));
+            return Err(ApiError::InvalidParameter(
+                "subject".to_owned(),
+                message!("field.required", "is required"),
+            ));
         };
         let event = MemberEvent::Remove { is_operator: settings.service.is_operator(&subject), subject };
         call_as(settings, &context, caller, member_call(&tenant, event)).await?;

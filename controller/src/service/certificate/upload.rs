@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use rempart_api::Timestamp;
-use rempart_model::{WRONG_INTERMEDIATE, check_certificate, is_root, normalise_pem};
+use rempart_model::{Message, WRONG_INTERMEDIATE, check_certificate, is_root, message, normalise_pem};
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -15,7 +15,7 @@ use x509_parser::oid_registry::OID_PKCS1_RSASSAPSS;
 
 use crate::pki::pem_block;
 
-const DAMAGED: &str = "has a damaged certificate; export the chain again";
+const DAMAGED: Message = message!("certificate.damaged", "has a damaged certificate; export the chain again");
 
 /// The names of the roots that this server trusts, and so most clients. A chain that reaches one needs nothing above it.
 pub(super) static PUBLIC_ROOTS: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
@@ -27,7 +27,7 @@ pub(super) static PUBLIC_ROOTS: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
 });
 
 /// The field at fault, and the reason.
-type UploadError = (&'static str, &'static str);
+type UploadError = (&'static str, Message);
 
 /// Returns the certificate of `key` in `file`, followed by its issuers. A file that has just these keeps its text.
 ///
@@ -39,16 +39,30 @@ pub(super) fn chain_for(
     public_roots: &BTreeSet<String>,
     now: Timestamp,
 ) -> Result<String, UploadError> {
-    let in_file = |why: &'static str| ("certificate", why);
+    let in_file = |why: Message| ("certificate", why);
     let blocks = read(file).map_err(in_file)?;
     let all = parse(&blocks).map_err(in_file)?;
     if key.contains("ENCRYPTED") {
-        return Err(("privateKey", "is protected by a passphrase; remove that first: openssl pkey -in FILE"));
+        return Err((
+            "privateKey",
+            message!(
+                "certificate.key-encrypted",
+                "is protected by a passphrase; remove that first: openssl pkey -in FILE"
+            ),
+        ));
     }
-    let key = PrivateKeyDer::from_pem_slice(normalise_pem(key).as_bytes())
-        .map_err(|_| ("privateKey", "is not a private key in PEM format"))?;
-    let key = any_supported_type(&key)
-        .map_err(|_| ("privateKey", "is not supported; use ECDSA, Ed25519, or RSA with 2048 bits or more"))?;
+    let key = PrivateKeyDer::from_pem_slice(normalise_pem(key).as_bytes()).map_err(|_| {
+        ("privateKey", message!("certificate.key-not-pem", "is not a private key in PEM format"))
+    })?;
+    let key = any_supported_type(&key).map_err(|_| {
+        (
+            "privateKey",
+            message!(
+                "certificate.key-unsupported",
+                "is not supported; use ECDSA, Ed25519, or RSA with 2048 bits or more"
+            ),
+        )
+    })?;
     let public = key.public_key();
     // Of several certificates for one key, the best has begun, and ends last.
     let rank = |at: &usize| {
@@ -57,7 +71,11 @@ pub(super) fn chain_for(
     };
     let own =
         (0..all.len()).filter(|at| public.as_deref() == Some(all[*at].public_key().raw)).max_by_key(rank);
-    let mut path = vec![own.ok_or(("privateKey", "does not belong to the certificate"))?];
+    let mut path =
+        vec![own.ok_or((
+            "privateKey",
+            message!("certificate.key-mismatch", "does not belong to the certificate"),
+        ))?];
     let mut is_anchored = false;
     while let Some(last) = path.last().map(|at| &all[*at]).filter(|last| !is_root(last)) {
         let issuers = (0..all.len()).filter(|at| !path.contains(at) && has_signed(&all[*at], last));
@@ -75,33 +93,46 @@ pub(super) fn chain_for(
     }
     let chain: String = path.iter().map(|at| pem_block("CERTIFICATE", &blocks[*at])).collect();
     check_certificate(&chain, previous.filter(|_| !is_anchored), now).map_err(in_file)?;
-    CertifiedKey::new(vec![blocks[path[0]].clone()], key.clone())
-        .keys_match()
-        .map_err(|_| in_file("is not a valid X.509 version 3 certificate with a subject alternative name"))?;
+    CertifiedKey::new(vec![blocks[path[0]].clone()], key.clone()).keys_match().map_err(|_| {
+        in_file(message!(
+            "certificate.invalid",
+            "is not a valid X.509 version 3 certificate with a subject alternative name"
+        ))
+    })?;
     Ok(if path.into_iter().eq(0..file.matches("-----BEGIN").count()) { file.to_owned() } else { chain })
 }
 
 /// Checks the certificates with which a proxy is to verify its members. OpenSSL trusts only a chain that ends in a root.
-pub(super) fn check_authorities(file: &str) -> Result<(), &'static str> {
+pub(super) fn check_authorities(file: &str) -> Result<(), Message> {
     if file.contains("PRIVATE KEY") {
-        return Err("must not contain a private key, because every reader of the workspace sees it");
+        return Err(message!(
+            "balancer.authority-has-key",
+            "must not contain a private key, because every reader of the workspace sees it"
+        ));
     }
     let has_root = parse(&read(file)?)?.iter().any(is_root);
     if has_root {
         Ok(())
     } else {
-        Err("has no self-signed certificate; add the root of the members' authority")
+        Err(message!(
+            "balancer.authority-lacks-root",
+            "has no self-signed certificate; add the root of the members' authority"
+        ))
     }
 }
 
-fn read(file: &str) -> Result<Vec<CertificateDer<'static>>, &'static str> {
+fn read(file: &str) -> Result<Vec<CertificateDer<'static>>, Message> {
     let text = normalise_pem(file);
     match text.matches("-----BEGIN CERTIFICATE-----").count() {
-        0 => Err("is not a certificate in PEM format, which begins with -----BEGIN CERTIFICATE-----"),
+        0 => Err(message!(
+            "certificate.not-pem",
+            "is not a certificate in PEM format, which begins with -----BEGIN CERTIFICATE-----"
+        )),
         // The search for issuers is quadratic.
-        count if count > 30 || file.len() > 64 << 10 => {
-            Err("has more than 30 certificates or 64 KiB; remove those of other sites")
-        }
+        count if count > 30 || file.len() > 64 << 10 => Err(message!(
+            "certificate.too-large",
+            "has more than 30 certificates or 64 KiB; remove those of other sites"
+        )),
         count => {
             let blocks: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
             blocks.ok().filter(|blocks| blocks.len() == count).ok_or(DAMAGED)
@@ -109,7 +140,7 @@ fn read(file: &str) -> Result<Vec<CertificateDer<'static>>, &'static str> {
     }
 }
 
-fn parse<'a>(blocks: &'a [CertificateDer<'_>]) -> Result<Vec<X509Certificate<'a>>, &'static str> {
+fn parse<'a>(blocks: &'a [CertificateDer<'_>]) -> Result<Vec<X509Certificate<'a>>, Message> {
     blocks
         .iter()
         .map(|der| x509_parser::parse_x509_certificate(der).map(|(_, one)| one).map_err(|_| DAMAGED))

@@ -1,41 +1,10 @@
-// English API messages by id, exactly as the Rust sources have them, with `{}` for each argument. A tidy test compares the two.
+// The English templates by which the console recognises a text that arrives without an id.
 
-import balancers from "./balancers.json";
-import certificates from "./certificates.json";
-import consoles from "./consoles.json";
-import endpoints from "./endpoints.json";
-import errors from "./errors.json";
-import failover from "./failover.json";
-import gateway from "./gateway.json";
-import migrations from "./migrations.json";
-import networks from "./networks.json";
-import permissions from "./permissions.json";
-import progress from "./progress.json";
-import region from "./region.json";
-import routing from "./routing.json";
-import signIn from "./sign-in.json";
-import storage from "./storage.json";
-import upgrades from "./upgrades.json";
-import uploads from "./uploads.json";
-import workflows from "./workflows.json";
+import declared from "rempart-api/messages.json";
+import texts from "./texts.json";
 
-export const messages = {
-  ...errors,
-  ...networks,
-  ...routing,
-  ...balancers,
-  ...certificates,
-  ...permissions,
-  ...uploads,
-  ...consoles,
-  ...progress,
-  ...region,
-  ...signIn,
-  ...storage,
-  ...migrations,
-  ...failover,
-  ...endpoints,
-  ...gateway,
-  ...upgrades,
-  ...workflows,
-};
+/**
+ * `texts` has the messages that are stored, or that hosts and guests report, with `{}` for each argument. `declared` is generated from
+ * the calls of `message!`, because the audit trail keeps any refusal as a plain text.
+ */
+export const catalogues = [texts, declared];

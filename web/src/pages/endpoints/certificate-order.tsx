@@ -17,12 +17,12 @@ export const awaitsCertificate = ({ metadata, spec, status }: ModelEndpoint) =>
 
 export function CertificateOrder({ view }: { view: ModelEndpoint }) {
   const { domains = [] } = view.spec;
-  const { conditions, publicAddress, certificateExpiresAt } = view.status;
+  const { conditions, messageId, publicAddress, certificateExpiresAt } = view.status;
   const hasFailed = conditions?.[0]?.reason !== "OrderingCertificate";
   return (
     <div class={`notice certificate-order ${hasFailed ? "bad" : "busy"}`}>
       <p role="status">
-        <ApiMessage>{conditions?.[0]?.message}</ApiMessage> {!certificateExpiresAt && t.unreachableUntilIssued}
+        <ApiMessage id={messageId}>{conditions?.[0]?.message}</ApiMessage> {!certificateExpiresAt && t.unreachableUntilIssued}
         {conditions?.[0]?.reason === "CertificateExpired" && t.certificateExpired}
       </p>
       {publicAddress && (

@@ -89,7 +89,7 @@ export function usePull() {
     <>
       <div class="notice busy" role="status">
         <p>
-          <ApiMessage>{current.status.conditions[0]?.message}</ApiMessage>
+          <ApiMessage id={current.status.messageId}>{current.status.conditions[0]?.message}</ApiMessage>
         </p>
         <small>{t.launchAfterPull}</small>
       </div>

@@ -52,7 +52,7 @@ export function TraceForm({ scope }: { scope: Scope }) {
               title: t.result,
               cell: (step) => <Outcome step={step} />,
             },
-            { title: t.reason, cell: (step) => <ApiMessage>{step.message}</ApiMessage> },
+            { title: t.reason, cell: (step) => <ApiMessage id={step.messageId}>{step.message}</ApiMessage> },
           ]}
         />
       )}

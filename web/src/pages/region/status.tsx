@@ -43,11 +43,11 @@ export function Status() {
             <article key={item.symptom + item.message} class={`notice ${TONES[item.urgency]}`}>
               <Badge tone={TONES[item.urgency]}>{t.urgencies[item.urgency]}</Badge>
               <p>
-                <ApiMessage>{item.message}</ApiMessage>
+                <ApiMessage id={item.messageId}>{item.message}</ApiMessage>
               </p>
               <p>
                 <b>
-                  <ApiMessage>{item.next}</ApiMessage>
+                  <ApiMessage id={item.nextId}>{item.next}</ApiMessage>
                 </b>
               </p>
             </article>

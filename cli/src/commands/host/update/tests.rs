@@ -36,8 +36,14 @@ fn last_resume_option_wins() {
 #[test]
 fn only_urgent_findings_stop_an_update() {
     let stops = |urgency, symptom: &str| {
-        let finding =
-            Finding { urgency, symptom: symptom.to_owned(), message: String::new(), next: String::new() };
+        let finding = Finding {
+            urgency,
+            symptom: symptom.to_owned(),
+            message: String::new(),
+            next: String::new(),
+            message_id: None,
+            next_id: None,
+        };
         stops_update(&finding, &["host-disk".to_owned()])
     };
     assert!(stops(Urgency::Now, "controller-down"));

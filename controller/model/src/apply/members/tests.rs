@@ -29,7 +29,7 @@ fn account(world: &mut World, name: &str) -> InvitedAccount {
 
 fn change(world: &mut World, tenant: &str, event: MemberEvent) -> Result<(), String> {
     let command = MemberCommand { tenant: Urn::global(Kind::Tenant, tenant), event };
-    world.apply(Command::Member(Box::new(command))).map(drop).map_err(|refusal| refusal.detail)
+    world.apply(Command::Member(Box::new(command))).map(drop).map_err(|refusal| refusal.detail.into())
 }
 
 fn invite(world: &mut World, name: &str, role: &str) -> Result<(), String> {

@@ -335,10 +335,11 @@ impl Tx {
         let some = |all: Vec<String>| {
             let rest = all.len().saturating_sub(5);
             let some = all.into_iter().take(5).collect::<Vec<_>>().join("; ");
-            if rest > 0 { format!("{some}; and {rest} more") } else { some }
+            if rest > 0 { message!("list.further-items", "{some}; and {rest} more") } else { some.into() }
         };
         if !awaited.hosts.is_empty() {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                _,
                 "these hosts have not reported their inventory yet: {}; if they will not come back, exclude them with \
                  --without, or revoke them",
                 some(awaited.hosts)
@@ -346,7 +347,8 @@ impl Tx {
         }
         if !awaited.conflicts.is_empty() {
             let conflicts = awaited.conflicts.into_iter().map(|(_, conflict)| conflict.why).collect();
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                _,
                 "host inventories conflict with the restored state: {}; resolve the conflicts on the hosts, or exclude those \
                  hosts with --without",
                 some(conflicts)

@@ -65,7 +65,11 @@ impl Plan<Delete, InstanceSpec> for Planner<'_> {
         if let Some(instance) = instance {
             self.delete_unless_deleting(instance)?;
             for destination in state.destinations_through(instance).into_iter().take(MAX_LISTED) {
-                self.warn(format!("the route to {destination} leads through {}, and will drop its packets; replace or remove it", urn.name()));
+                self.warn(message!(
+                    "route.router-deleted",
+                    "the route to {destination} leads through {}, and will drop its packets; replace or remove it",
+                    urn.name()
+                ));
             }
             // The new volumes of an unfinished rebuild or restore go with the instance.
             let unused: Vec<&Urn> =
@@ -113,7 +117,10 @@ impl Planner<'_> {
             return Ok(());
         }
         let names = list_names(snapshots.iter().map(|snapshot| snapshot.name().to_owned()));
-        let why = format!("{volume} has snapshots ({names}); delete those first, or keep the volume");
+        let why = message!(
+            "workflow.has-snapshots",
+            "{volume} has snapshots ({names}); delete those first, or keep the volume"
+        );
         Err(Refusal::conflict(why).with_code(ErrorCode::HasSnapshots, snapshots))
     }
 }

@@ -102,7 +102,10 @@ pub(super) fn asks_for_nic(options: &NetworkOptions) -> Result<bool, Refusal> {
     if asks && options.none {
         return Err(invalid(
             "/network/none",
-            "cannot be combined with a network, security groups or a public IP",
+            message!(
+                "launch.no-network-conflict",
+                "cannot be combined with a network, security groups or a public IP"
+            ),
         ));
     }
     Ok(asks)
@@ -119,12 +122,16 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
     fn plan(&mut self, instance: &Urn, request: &Box<Launch>) -> Result<(), Refusal> {
         let asks_for_nic = asks_for_nic(&request.network)? || request.allow_web;
         if request.allow_web && request.network.none {
-            return Err(invalid("/allowWeb", "requires a network"));
+            return Err(invalid("/allowWeb", message!("workflow.needs-network", "requires a network")));
         }
         if request.data_volumes.len() > 64 {
             return Err(invalid(
                 "/dataVolumes",
-                format!("must have at most 64 volumes; got {}", request.data_volumes.len()),
+                message!(
+                    "instance.too-many-volumes",
+                    "must have at most 64 volumes; got {}",
+                    request.data_volumes.len()
+                ),
             ));
         }
         let workspace = workspace_of(instance);
@@ -169,7 +176,11 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
         } else if let Err(refusal) = self.attempt(|planner| create(planner, true)) {
             // Callers from before networks existed may lack the permission or quota for one.
             create(self, false)?;
-            self.warn(format!("{instance} is created without a network: {}", refusal.detail));
+            self.warn(message!(
+                "launch.without-network",
+                "{instance} is created without a network: {}",
+                refusal.detail
+            ));
         }
         self.warn_if_unplaceable(instance);
         if request.stopped { Ok(()) } else { self.start(instance) }
@@ -218,7 +229,10 @@ impl Planner<'_> {
                     if request.size_gb.is_some() {
                         return Err(invalid(
                             "/sizeGB",
-                            "does not apply to an existing boot volume; grow that volume instead",
+                            message!(
+                                "launch.existing-boot-volume",
+                                "does not apply to an existing boot volume; grow that volume instead"
+                            ),
                         ));
                     }
                     let volume = self.read(&named(instance, Kind::BlockStorage, "/bootVolume", name)?)?;
@@ -250,7 +264,10 @@ impl Planner<'_> {
                 _ => {
                     return Err(invalid(
                         "/image",
-                        "exactly one of image, bootVolume, snapshot and backup is required",
+                        message!(
+                            "launch.one-source",
+                            "exactly one of image, bootVolume, snapshot and backup is required"
+                        ),
                     ));
                 }
             };
@@ -258,8 +275,11 @@ impl Planner<'_> {
             (request.size_gb, puts.first_mut().map(|put| &mut put.spec))
         {
             if size_gb < boot.size_gb {
-                let why =
-                    format!("must be at least {} GB, the size of the source; got {size_gb} GB", boot.size_gb);
+                let why = message!(
+                    "launch.smaller-than-source",
+                    "must be at least {} GB, the size of the source; got {size_gb} GB",
+                    boot.size_gb
+                );
                 return Err(invalid("/sizeGB", why));
             }
             std::sync::Arc::make_mut(boot).size_gb = size_gb;
@@ -300,7 +320,10 @@ impl Planner<'_> {
             let pointer = format!("/dataVolumes/{position}/name");
             let urn = named(instance, Kind::BlockStorage, &pointer, &data.name)?;
             if volumes.contains(&urn) {
-                return Err(invalid(&pointer, format!("{urn} is listed more than once")));
+                return Err(invalid(
+                    &pointer,
+                    message!("resource.duplicate", "{urn} is listed more than once"),
+                ));
             }
             if let Some(size_gb) = data.size_gb {
                 let sku =
@@ -341,7 +364,8 @@ impl Planner<'_> {
         self.add(self.put(&nic, &spec)?, Some(instance), request)?;
         if !options.public_ip && self.state().targets(&*self.existing(&nic)?, Kind::PublicIp).next().is_some()
         {
-            let why = format!(
+            let why = message!(
+                "launch.nic-has-public-address",
                 "{nic} already exists and has a public address; request a public IP to reuse it, or delete the NIC"
             );
             return Err(Refusal::conflict(why).with_code(ErrorCode::AlreadyExists, [nic]));
@@ -365,7 +389,11 @@ impl Planner<'_> {
         if keys.len() + names.len() > 32 {
             return Err(invalid(
                 "/sshKeys",
-                format!("must have at most 32 keys; got {}", keys.len() + names.len()),
+                message!(
+                    "instance.too-many-keys",
+                    "must have at most 32 keys; got {}",
+                    keys.len() + names.len()
+                ),
             ));
         }
         let mut all = keys.to_vec();

@@ -18,7 +18,10 @@ use crate::network::overlap::explain_overlap;
 impl Plan<AttachNic, InstanceSpec> for Planner<'_> {
     fn plan(&mut self, urn: &Urn, request: &AttachNic) -> Result<(), Refusal> {
         if request.network.none {
-            return Err(invalid("/network/none", "does not apply to a NIC"));
+            return Err(invalid(
+                "/network/none",
+                message!("attach-nic.existing-nic", "does not apply to a NIC"),
+            ));
         }
         let instance = self.existing(urn)?;
         let nic = match &request.nic {
@@ -55,7 +58,11 @@ impl Plan<DetachNic, InstanceSpec> for Planner<'_> {
         let Some(position) =
             self.state().targets(&instance, Kind::Nic).position(|attached| attached == nic.urn)
         else {
-            return Err(Refusal::conflict(format!("{} is not attached to {urn}", nic.urn)));
+            return Err(Refusal::conflict(message!(
+                "detach-nic.not-attached",
+                "{} is not attached to {urn}",
+                nic.urn
+            )));
         };
         self.update_instance(urn, |spec| {
             let had_primary = spec.primary_nic_ref.is_some();

@@ -64,7 +64,11 @@ impl Plan<Rebuild, InstanceSpec> for Planner<'_> {
             (None, None, None) => {
                 return Err(invalid(
                     "/image",
-                    format!("is required, because {} was not created from an image", old.urn),
+                    message!(
+                        "rebuild.image-required",
+                        "is required, because {} was not created from an image",
+                        old.urn
+                    ),
                 ));
             }
         };
@@ -127,7 +131,8 @@ impl Planner<'_> {
         let replaces_volumes =
             matches!(step, BatchStep::ReplaceBootVolume { .. } | BatchStep::RollBack { .. });
         if is_down && (is_on(instance) || replaces_volumes) {
-            let why = format!(
+            let why = message!(
+                "workflow.host-unavailable",
                 "the host of {} is unavailable, so nothing was changed; try again when it is back",
                 instance.urn
             );
@@ -140,7 +145,10 @@ impl Planner<'_> {
             let locked: Vec<Urn> =
                 volumes.filter(|volume| volume.is_locked()).map(|volume| volume.urn.clone()).collect();
             for volume in locked {
-                self.warn(format!("{volume} is locked, so the guest starts again only after you unlock it"));
+                self.warn(message!(
+                    "restore.volume-locked",
+                    "{volume} is locked, so the guest starts again only after you unlock it"
+                ));
             }
             self.authorise(&instance.urn, VerbSet::STOP, "stop")?;
             self.authorise(&instance.urn, VerbSet::START, "start")?;
@@ -190,7 +198,8 @@ impl Planner<'_> {
                 .as_ref()
                 .is_some_and(|hardware| hardware.firmware != spec.boot.unwrap_or_default())
         {
-            let why = format!(
+            let why = message!(
+                "rebuild.other-firmware",
                 "{} needs other firmware than the instance has; choose another image, or launch a new instance",
                 image.urn
             );
@@ -253,7 +262,8 @@ impl Planner<'_> {
                 }
             });
             if let Err(refusal) = moved {
-                self.warn(format!(
+                self.warn(message!(
+                    "rebuild.schedule-not-updated",
                     "a backup schedule still lists {old} instead of {new}: {}",
                     refusal.detail
                 ));

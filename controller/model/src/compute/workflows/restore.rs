@@ -38,7 +38,8 @@ impl Plan<Box<Restore>, InstanceSpec> for Planner<'_> {
         let backup = self.read(&self.backup_urn(instance, request)?)?;
         let Detail::Backup(detail) = &backup.detail else { return Err(Refusal::not_found(&backup.urn)) };
         let Some(original) = &detail.instance else {
-            let why = format!(
+            let why = message!(
+                "restore.single-volume",
                 "{} holds a single volume; restore that volume, or launch an instance from the backup",
                 backup.urn
             );
@@ -48,7 +49,10 @@ impl Plan<Box<Restore>, InstanceSpec> for Planner<'_> {
             return self.restore_in_place(instance, &backup, detail, request);
         }
         if request.keep_volumes {
-            return Err(invalid("/keepVolumes", "applies only to a restore in place"));
+            return Err(invalid(
+                "/keepVolumes",
+                message!("restore.only-in-place", "applies only to a restore in place"),
+            ));
         }
         self.check_free(instance)?;
         let settings = detail.settings.as_deref();

@@ -5,6 +5,7 @@ use rempart_api::storage::BootMode;
 
 use super::HostOffer;
 use crate::core::agents::AgentFeature;
+use crate::core::message::Message;
 use crate::core::object::{Detail, HostDetail, Object};
 use crate::core::spec::Spec;
 use crate::core::state::State;
@@ -61,36 +62,66 @@ pub enum PlacementRule {
 }
 
 impl PlacementRule {
-    /// Returns the tenant-facing description of the rejected hosts. Tenants never see host names.
-    pub fn tenant_description(self) -> String {
-        let description = match self {
+    /// Describes the rejected `hosts`, which are a name or a number. Tenants never see host names.
+    pub fn describe(self, hosts: &str) -> Message {
+        match self {
             PlacementRule::Agent(feature) => {
-                return format!("with an agent that is too old for {}", feature.noun());
+                message!("agent.placement", "{hosts} with an agent that is too old for {}", feature.noun())
             }
-            PlacementRule::Unknown => "unknown",
-            PlacementRule::InstanceSize => "unable to resolve the instance's SKU",
-            PlacementRule::Zone => "in another zone",
-            PlacementRule::Joining => "still joining",
-            PlacementRule::Revoked => "out of service",
-            PlacementRule::Unreachable => "unreachable",
-            PlacementRule::Hypervisor => "with an unavailable hypervisor",
-            PlacementRule::Cordoned => "cordoned",
-            PlacementRule::Architecture => "with a different CPU architecture",
-            PlacementRule::Firmware => "without UEFI firmware",
-            PlacementRule::VolumeReach => "without access to the instance's volumes",
-            PlacementRule::AntiAffinity => "with another instance of the same anti-affinity group",
-            PlacementRule::PhysicalSize => "smaller than the instance",
-            PlacementRule::Vcpus => "with insufficient vCPUs",
-            PlacementRule::Memory => "with insufficient memory",
-            PlacementRule::Gpus => "without enough free GPUs of the required model",
-            PlacementRule::Pool => "without the storage that the instance's volumes require",
-            PlacementRule::VolumeMigrating => "waiting for a volume that is being moved",
-            PlacementRule::PublicAddress => "without the routed block of the instance's public IP",
-            PlacementRule::PoolSpace => "with insufficient space in the storage pool",
-            PlacementRule::Disk => "with insufficient disk space",
-            PlacementRule::DiskNearlyFull => "with a nearly full disk",
-        };
-        description.to_owned()
+            PlacementRule::Unknown => message!("placement.unknown", "{hosts} unknown"),
+            PlacementRule::InstanceSize => {
+                message!("placement.sku-unknown", "{hosts} unable to resolve the instance's SKU")
+            }
+            PlacementRule::Zone => message!("placement.other-zone", "{hosts} in another zone"),
+            PlacementRule::Joining => message!("placement.joining", "{hosts} still joining"),
+            PlacementRule::Revoked => message!("placement.revoked", "{hosts} out of service"),
+            PlacementRule::Unreachable => message!("placement.unreachable", "{hosts} unreachable"),
+            PlacementRule::Hypervisor => {
+                message!("placement.hypervisor-down", "{hosts} with an unavailable hypervisor")
+            }
+            PlacementRule::Cordoned => message!("placement.cordoned", "{hosts} cordoned"),
+            PlacementRule::Architecture => {
+                message!("placement.other-architecture", "{hosts} with a different CPU architecture")
+            }
+            PlacementRule::Firmware => message!("placement.firmware", "{hosts} without UEFI firmware"),
+            PlacementRule::VolumeReach => {
+                message!("placement.volumes-inaccessible", "{hosts} without access to the instance's volumes")
+            }
+            PlacementRule::AntiAffinity => message!(
+                "placement.anti-affinity",
+                "{hosts} with another instance of the same anti-affinity group"
+            ),
+            PlacementRule::PhysicalSize => {
+                message!("placement.too-small", "{hosts} smaller than the instance")
+            }
+            PlacementRule::Vcpus => message!("placement.no-cpu", "{hosts} with insufficient vCPUs"),
+            PlacementRule::Memory => message!("placement.no-memory", "{hosts} with insufficient memory"),
+            PlacementRule::Gpus => {
+                message!("placement.no-gpus", "{hosts} without enough free GPUs of the required model")
+            }
+            PlacementRule::Pool => {
+                message!("placement.pool", "{hosts} without the storage that the instance's volumes require")
+            }
+            PlacementRule::VolumeMigrating => {
+                message!("placement.volume-migrating", "{hosts} waiting for a volume that is being moved")
+            }
+            PlacementRule::PublicAddress => message!(
+                "placement.public-address",
+                "{hosts} without the routed block of the instance's public IP"
+            ),
+            PlacementRule::PoolSpace => {
+                message!("placement.no-pool-space", "{hosts} with insufficient space in the storage pool")
+            }
+            PlacementRule::Disk => message!("placement.no-disk", "{hosts} with insufficient disk space"),
+            PlacementRule::DiskNearlyFull => {
+                message!("placement.disk-nearly-full", "{hosts} with a nearly full disk")
+            }
+        }
+    }
+
+    /// Returns the description without its subject: "in another zone".
+    pub fn tenant_description(self) -> String {
+        self.describe("").trim_start().to_owned()
     }
 }
 

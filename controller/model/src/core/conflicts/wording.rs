@@ -23,17 +23,22 @@ impl Conflict<'_> {
         }
         let (why, code) = match (self.operation, self.activity) {
             (Operation::RestoreInPlace, Activity::Detaching | Activity::Attaching) => (
-                format!("a volume of {busy} is being attached or detached; try again when it is active"),
+                message!(
+                    "restore.volumes-changing",
+                    "a volume of {busy} is being attached or detached; try again when it is active"
+                ),
                 None,
             ),
             (Operation::DeleteVolume, Activity::Detaching) => (
-                format!(
+                message!(
+                    "volume.detach-pending",
                     "{busy} was detached, but the guest of {cause} has not released it yet; try again when that instance is active"
                 ),
                 Some(ErrorCode::NotReleased),
             ),
             (_, Activity::Detaching) => (
-                format!(
+                message!(
+                    "volume.not-released",
                     "the guest of {cause} has not released {busy} yet; try again when that instance is active"
                 ),
                 Some(ErrorCode::NotReleased),
@@ -47,39 +52,58 @@ impl Conflict<'_> {
                 | Activity::StoppedForMigration,
             ) => return Refusal::migrating(busy),
             (_, Activity::RestoringInPlace) => (
-                format!(
+                message!(
+                    "workflow.being-restored-in-place",
                     "instance {} is being restored from a backup; try again when it is active",
                     cause.name()
                 ),
                 None,
             ),
-            (Operation::GrowBootVolume, Activity::Rebuilding) => {
-                (format!("{} is being rebuilt; try again when it is active", cause.name()), None)
-            }
-            (_, Activity::Rebuilding) => {
-                (format!("{cause} is being rebuilt; try again when it is active"), None)
-            }
+            (Operation::GrowBootVolume, Activity::Rebuilding) => (
+                message!(
+                    "workflow.rebuilding",
+                    "{} is being rebuilt; try again when it is active",
+                    cause.name()
+                ),
+                None,
+            ),
+            (_, Activity::Rebuilding) => (
+                message!("workflow.rebuilding", "{cause} is being rebuilt; try again when it is active"),
+                None,
+            ),
             (Operation::DeleteSnapshot, Activity::RestoringSnapshot) => (
-                format!("snapshot {} is being restored; delete it when it is active again", busy.name()),
+                message!(
+                    "conflict.restoring-snapshot",
+                    "snapshot {} is being restored; delete it when it is active again",
+                    busy.name()
+                ),
                 None,
             ),
             (_, Activity::RestoringSnapshot) => (
-                format!("{busy} is being restored from {cause}; try again when that snapshot is active"),
+                message!(
+                    "volume.restoring",
+                    "{busy} is being restored from {cause}; try again when that snapshot is active"
+                ),
                 None,
             ),
             (Operation::RestoreSnapshot, Activity::CreatingImage | Activity::ImageAwaitingStop) => (
-                format!(
+                message!(
+                    "snapshot.capture-in-progress",
                     "volume {} is being copied to an image; try again when that image is active",
                     busy.name()
                 ),
                 Some(ErrorCode::BeingCopied),
             ),
             (_, Activity::CreatingImage | Activity::ImageAwaitingStop) => (
-                format!("{busy} is being copied to {cause}; try again when that image is active"),
+                message!(
+                    "image.capture-in-progress",
+                    "{busy} is being copied to {cause}; try again when that image is active"
+                ),
                 Some(ErrorCode::BeingCopied),
             ),
             (_, Activity::TakingSnapshot) => (
-                format!(
+                message!(
+                    "conflict.taking-snapshot",
                     "the data of volume {} has not been saved in {} yet; wait for that snapshot or backup, or delete it",
                     busy.name(),
                     cause.name()
@@ -87,14 +111,16 @@ impl Conflict<'_> {
                 Some(ErrorCode::BeingCopied),
             ),
             (_, Activity::RestoringBackup) => (
-                format!(
+                message!(
+                    "backup.restore-pending",
                     "{cause} will be restored from {busy} when an instance first uses it; delete the backup after that, or delete the \
                      volume first"
                 ),
                 None,
             ),
             (_, Activity::CopyingSnapshot) => (
-                format!(
+                message!(
+                    "snapshot.being-copied",
                     "{busy} is being copied to {cause}; wait for the copy to finish, or delete that volume first"
                 ),
                 Some(ErrorCode::BeingCopied),
@@ -106,7 +132,14 @@ impl Conflict<'_> {
                 | Activity::Resizing
                 | Activity::Changing
                 | Activity::BackingUp,
-            ) => (format!("{} is being changed; try again when it is active", busy.name()), None),
+            ) => (
+                message!(
+                    "conflict.changing",
+                    "{} is being changed; try again when it is active",
+                    busy.name()
+                ),
+                None,
+            ),
         };
         Refusal { code, ..Refusal::conflict(why) }
     }
@@ -115,13 +148,17 @@ impl Conflict<'_> {
 impl Refusal {
     /// Refuses a request that has to wait for the end of the migration of `urn`.
     pub(crate) fn migrating(urn: &Urn) -> Refusal {
-        let why = format!("{urn} is being moved to another host; try again in a few minutes");
+        let why = message!(
+            "migration.member-busy",
+            "{urn} is being moved to another host; try again in a few minutes"
+        );
         Refusal::conflict(why).with_code(ErrorCode::Migrating, [urn.clone()])
     }
 
     /// Refuses to restore a snapshot of a volume whose guest runs.
     pub(crate) fn restore_under_guest(volume: &Urn, instance: &Urn) -> Refusal {
-        Refusal::conflict(format!(
+        Refusal::conflict(message!(
+            "snapshot.restore-while-on",
             "volume {} is used by instance {}, which is running; stop it first (rempart stop), because a guest cannot \
              detect that its disk was restored",
             volume.name(),

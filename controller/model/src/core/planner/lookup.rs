@@ -7,6 +7,7 @@ use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+use crate::core::message::Message;
 use crate::core::object::{HardwareDisk, Object};
 use crate::core::planner::Planner;
 use crate::core::refusal::{FieldError, Refusal, RefusalClass};
@@ -17,7 +18,7 @@ use crate::core::state::{SHARED_TENANT, canonical_tenant, is_shared};
 const MAX_SUGGESTIONS: usize = 12;
 
 /// Refuses the field at `pointer` of the request.
-pub(crate) fn invalid(pointer: &str, why: impl Into<String>) -> Refusal {
+pub(crate) fn invalid(pointer: &str, why: impl Into<Message>) -> Refusal {
     Refusal::invalid(vec![FieldError::new(pointer, why)])
 }
 
@@ -53,8 +54,10 @@ impl Planner<'_> {
     pub(crate) fn existing(&self, urn: &Urn) -> Result<Arc<Object>, Refusal> {
         match self.state().get(urn) {
             None => Err(Refusal::not_found(urn)),
-            Some(object) if object.is_deleting() => Err(Refusal::conflict(format!("{urn} is being deleted"))
-                .with_code(ErrorCode::BeingDeleted, [urn.clone()])),
+            Some(object) if object.is_deleting() => {
+                Err(Refusal::conflict(message!("resource.deleting", "{urn} is being deleted"))
+                    .with_code(ErrorCode::BeingDeleted, [urn.clone()]))
+            }
             Some(object) => Ok(object.clone()),
         }
     }
@@ -81,7 +84,15 @@ impl Planner<'_> {
             None => vec![own.clone(), shared],
             Some(SHARED_TENANT) => vec![shared],
             Some(tenant) if tenant == own.tenant() => vec![own.clone()],
-            Some(_) => return Err(invalid("/image", "must be NAME, or public/NAME for a shared image")),
+            Some(_) => {
+                return Err(invalid(
+                    "/image",
+                    message!(
+                        "workflow.invalid-image-name",
+                        "must be NAME, or public/NAME for a shared image"
+                    ),
+                ));
+            }
         };
         let mut readable = candidates.iter().filter(|urn| self.may(urn, VerbSet::GET));
         readable.find_map(|urn| self.live(urn)).ok_or_else(|| {
@@ -89,7 +100,10 @@ impl Planner<'_> {
                 return self.not_offered(&own);
             }
             // The answer is the same whether or not the tenant has the image.
-            let why = format!("no image {name} is available to you; choose a shared image, or ask an owner for access to the tenant's images");
+            let why = message!(
+                "workflow.image-withheld",
+                "no image {name} is available to you; choose a shared image, or ask an owner for access to the tenant's images"
+            );
             Refusal::new(RefusalClass::NotFound, why).with_code(ErrorCode::NotFound, [own.clone()])
         })
     }
@@ -105,7 +119,8 @@ impl Planner<'_> {
         let Some(name) = name else {
             let default = self.state().default_sku(kind, from.tenant()).map(|sku| sku.urn.clone());
             return default.ok_or_else(|| {
-                Refusal::conflict(format!(
+                Refusal::conflict(message!(
+                    "workflow.no-sku",
                     "this installation offers no {kind}; ask the operator to define one"
                 ))
             });
@@ -123,8 +138,11 @@ impl Planner<'_> {
         let offered = tenants.flat_map(|tenant| self.state().of_tenant(kind, tenant).take(MAX_SUGGESTIONS));
         let names: BTreeSet<&str> = offered.map(|object| object.urn.name()).collect();
         let names = if names.is_empty() { "none".to_owned() } else { Vec::from_iter(names).join(", ") };
-        Refusal::new(RefusalClass::NotFound, format!("{urn} does not exist; available: {names}"))
-            .with_code(ErrorCode::NotFound, [urn.clone()])
+        Refusal::new(
+            RefusalClass::NotFound,
+            message!("workflow.not-offered", "{urn} does not exist; available: {names}"),
+        )
+        .with_code(ErrorCode::NotFound, [urn.clone()])
     }
 
     /// Returns the zone of the first of these volumes that is on a host, or else the region's first zone.

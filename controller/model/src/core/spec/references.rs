@@ -9,6 +9,7 @@ use rempart_api::{Beside, Kind, Reference, ReferenceError, Urn, check_name, chec
 
 use super::Link;
 use crate::core::command::PutCommand;
+use crate::core::message::Message;
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::state::{SHARED_TENANT, State, canonical_tenant, is_shared, resolve_in_any_network};
 
@@ -44,19 +45,22 @@ pub fn check_references(state: &State, put: &PutCommand) -> Result<(), Refusal> 
     if faults.is_empty() { Ok(()) } else { Err(Refusal::invalid(faults)) }
 }
 
-fn check_bounds(reference: &Reference) -> Result<(), String> {
+fn check_bounds(reference: &Reference) -> Result<(), Message> {
     let resource = ("resource", &*reference.resource, Reference::MAX_RESOURCE);
     let qualifiers = reference.beside().members().map(|(name, text)| (name, text, Reference::MAX_PART));
     for (name, text, max) in std::iter::once(resource).chain(qualifiers) {
         let length = text.chars().count();
         if !(1..=max).contains(&length) {
-            return Err(format!("the reference's {name} must have 1 to {max} characters; got {length}"));
+            return Err(message!(
+                "reference.part-length",
+                "the reference's {name} must have 1 to {max} characters; got {length}"
+            ));
         }
     }
     Ok(())
 }
 
-fn check_link(link: &Link<'_>, from: &Urn, region: &str) -> Result<(), String> {
+fn check_link(link: &Link<'_>, from: &Urn, region: &str) -> Result<(), Message> {
     let target = match link.reference.resolve(link.kind, from, region) {
         // Check the tenant before the missing network.
         Err(ReferenceError::NetworkMissing(..)) => {
@@ -72,7 +76,8 @@ fn check_link(link: &Link<'_>, from: &Urn, region: &str) -> Result<(), String> {
         && target.workspace().is_empty()
         && *workspace_name != from.workspace()
     {
-        return Err(format!(
+        return Err(message!(
+            "reference.unexpected-workspace",
             "workspace {workspace_name:?} does not apply, because {} resources do not belong to a workspace; omit it",
             info.name
         ));
@@ -80,35 +85,39 @@ fn check_link(link: &Link<'_>, from: &Urn, region: &str) -> Result<(), String> {
     let tenant = canonical_tenant(target.tenant());
     let shared = tenant == SHARED_TENANT && is_shared(link.kind) || link.kind == Kind::Model;
     if tenant != from.tenant() && !shared {
-        return Err(format!(
+        return Err(message!(
+            "reference.other-tenant",
             "refers to a resource of tenant {:?}; references to other tenants are not allowed",
             target.tenant()
         ));
     }
     for (field, name) in [("workspace", &target.workspace()), ("network", &target.network())] {
         if !name.is_empty() && check_short_name(name).is_err() {
-            return Err(format!("invalid {field} name {name:?}"));
+            return Err(message!("reference.invalid-name", "invalid {field} name {name:?}"));
         }
     }
     // SKU names are case-insensitive.
     if !info.catalogue && check_name(target.name()).is_err() {
-        return Err(format!("invalid {} name {:?}", info.name, target.name()));
+        return Err(message!("reference.invalid-name", "invalid {} name {:?}", info.name, target.name()));
     }
     Ok(())
 }
 
 /// Checks that a literal address has no qualifiers other than this region.
-fn check_literal(literal: &Reference, region: &str) -> Result<(), String> {
+fn check_literal(literal: &Reference, region: &str) -> Result<(), Message> {
     let qualifiers = literal.beside();
     if let Some(requested) = qualifiers.region.as_ref().filter(|requested| *requested != region) {
-        return Err(format!(
+        return Err(message!(
+            "reference.other-region",
             "region {requested:?} is not available here; this endpoint serves region {region:?}"
         ));
     }
     match qualifiers.members().find(|(name, _)| *name != "region") {
-        Some((field, _)) => {
-            Err(format!("{} is an address and cannot have a {field}; omit it", literal.resource))
-        }
+        Some((field, _)) => Err(message!(
+            "reference.address-with-field",
+            "{} is an address and cannot have a {field}; omit it",
+            literal.resource
+        )),
         None => Ok(()),
     }
 }

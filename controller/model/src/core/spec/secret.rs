@@ -26,7 +26,8 @@ impl Spec {
         for (field, text) in self.secrets_mut() {
             let pointer = format!("/spec/{field}");
             if text.starts_with(SEALED_PREFIX) {
-                let why = format!(
+                let why = message!(
+                    "request.sealed-prefix",
                     "must not start with {SEALED_PREFIX:?}, which is reserved for values sealed by the control plane"
                 );
                 faults.push(FieldError::new(pointer, why));
@@ -45,7 +46,11 @@ pub(crate) fn check_stored(faults: &mut Vec<FieldError>, pointer: &str, text: &s
     } else if text.len() > MAX_SEALED_BYTES {
         faults.push(FieldError::new(
             pointer,
-            format!("must be at most {MAX_SEALED_BYTES} bytes when sealed; got {}", text.len()),
+            message!(
+                "request.sealed-too-long",
+                "must be at most {MAX_SEALED_BYTES} bytes when sealed; got {}",
+                text.len()
+            ),
         ));
     }
 }
@@ -55,7 +60,7 @@ fn check_clear(faults: &mut Vec<FieldError>, pointer: &str, text: &str) {
     if length > MAX_CLEAR_CHARACTERS {
         faults.push(FieldError::new(
             pointer,
-            format!("must have at most {MAX_CLEAR_CHARACTERS} characters; got {length}"),
+            message!("request.too-long", "must have at most {MAX_CLEAR_CHARACTERS} characters; got {length}"),
         ));
     }
 }

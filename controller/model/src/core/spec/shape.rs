@@ -5,12 +5,13 @@
 use rempart_api::{Kind, Reference, fields};
 use serde_json::Value;
 
+use crate::core::message::Message;
+use typed::StrictValue;
+
 mod typed;
 
 #[cfg(test)]
 mod tests;
-
-use typed::StrictValue;
 
 /// JSON that does not have the shape it should have.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,7 +20,7 @@ pub struct SpecError {
     /// JSON Pointer of the field, from the root that was given.
     pub pointer: String,
     /// The error message.
-    pub message: String,
+    pub message: Message,
     /// Whether the type or the value is wrong.
     pub kind: SpecErrorKind,
 }
@@ -49,8 +50,11 @@ pub fn read_shape<T: serde::de::DeserializeOwned>(root: &str, json: &Value) -> R
             }
         }
         let text = error.into_inner().to_string();
-        let required =
-            |pointer| SpecError { pointer, message: "is required".to_owned(), kind: SpecErrorKind::Value };
+        let required = |pointer| SpecError {
+            pointer,
+            message: message!("field.required", "is required"),
+            kind: SpecErrorKind::Value,
+        };
         if let Some(field) = quoted(&text, "missing field `") {
             return required(format!("{root}{below}/{}", escaped(field)));
         }
@@ -102,14 +106,16 @@ pub(super) fn read_spec<T: serde::de::DeserializeOwned>(kind: Kind, json: &Value
 fn with_bounds(kind: Kind, mut error: SpecError) -> SpecError {
     let below = error.pointer.strip_prefix("/spec").unwrap_or_default();
     if let Some((least, most)) = fields::bounds(kind, below) {
-        error.message =
-            error.message.replace(UNSIGNED_INTEGER, &format!("an integer between {least} and {most}"));
+        error.message = error.message.replace_argument(
+            &UNSIGNED_INTEGER,
+            &message!("type.integer-range", "an integer between {least} and {most}"),
+        );
     }
     error
 }
 
 /// Description of an unsigned integer whose bounds are unknown.
-const UNSIGNED_INTEGER: &str = "a non-negative integer";
+const UNSIGNED_INTEGER: Message = message!("type.unsigned", "a non-negative integer");
 
 /// Returns the integer value of a number written as `N.0`.
 fn as_integer(json: &Value) -> Option<i64> {
@@ -144,21 +150,30 @@ fn quoted<'a>(text: &'a str, before: &str) -> Option<&'a str> {
 }
 
 /// Rewrites a serde error for clients. Uses only its `expected` suffix, since the text before it may be client input.
-fn client_message(text: &str, field: &str, actual: Option<&Value>) -> String {
+fn client_message(text: &str, field: &str, actual: Option<&Value>) -> Message {
     // The value may be a secret under a misspelt name.
     if text.starts_with("unknown field") {
         let known =
             text.rsplit_once(", expected ").map_or("", |(_, known)| known.trim_start_matches("one of "));
-        return format!("is an unknown field; the fields are {}", known.replace('`', ""));
+        return message!(
+            "workflow.unknown-field",
+            "is an unknown field; the fields are {}",
+            known.replace('`', "")
+        );
     }
     let Some((_, expected)) = text.rsplit_once(", expected ") else {
-        return text.chars().take(200).collect();
+        return text.chars().take(200).collect::<String>().into();
     };
     let choice = expected.contains('`');
     if let Some(Value::String(text)) = actual.filter(|_| expects_number(expected)) {
-        return format!("must be {}; got a string{}", expectation(expected), as_number(text, field));
+        return message!(
+            "field.got-string",
+            "must be {}; got a string{}",
+            expectation(expected),
+            as_number(text, field)
+        );
     }
-    format!("must be {}; got {}", expectation(expected), describe_value(actual, choice))
+    message!("field.wrong-type", "must be {}; got {}", expectation(expected), describe_value(actual, choice))
 }
 
 fn expects_number(expected: &str) -> bool {
@@ -173,44 +188,46 @@ const UNITS: [(&str, &[&str]); 3] = [
 ];
 
 /// Returns a hint for a number sent as a string: write `"10"` without quotes, or `10GB` without its unit if that is the field's.
-fn as_number(text: &str, field: &str) -> String {
+fn as_number(text: &str, field: &str) -> Message {
     let text = text.trim();
     let digits: String = text.chars().take_while(char::is_ascii_digit).take(20).collect();
     let mut own = UNITS.iter().filter(|(end, _)| field.ends_with(end)).flat_map(|(_, units)| *units);
     match text[digits.len()..].trim_start() {
-        _ if digits.is_empty() => String::new(),
-        "" => format!("; write {digits} without quotes"),
+        _ if digits.is_empty() => Message::default(),
+        "" => message!("field.omit-quotes", "; write {digits} without quotes"),
         unit if own.any(|own| own.eq_ignore_ascii_case(unit)) => {
-            format!("; write {digits} without the unit, which is part of the field name")
+            message!("field.omit-unit", "; write {digits} without the unit, which is part of the field name")
         }
-        _ => String::new(),
+        _ => Message::default(),
     }
 }
 
-fn expectation(expected: &str) -> String {
+fn expectation(expected: &str) -> Message {
     match expected {
-        "u8" | "u16" | "u32" | "u64" | "usize" => UNSIGNED_INTEGER.to_owned(),
-        "i32" | "i64" | "isize" => "an integer".to_owned(),
-        "f32" | "f64" => "a number".to_owned(),
-        "a boolean" => "true or false".to_owned(),
-        "a sequence" => "a list".to_owned(),
-        "a string" => "a string".to_owned(),
-        Reference::EXPECTED => Reference::EXPECTED.to_owned(),
-        other if other.contains('`') => other.replace('`', "\""),
-        other if other.starts_with("struct ") || other.ends_with("map") => "an object".to_owned(),
-        _ => "of another type".to_owned(),
+        "u8" | "u16" | "u32" | "u64" | "usize" => UNSIGNED_INTEGER,
+        "i32" | "i64" | "isize" => message!("type.integer", "an integer"),
+        "f32" | "f64" => message!("type.number", "a number"),
+        "a boolean" => message!("type.boolean", "true or false"),
+        "a sequence" => message!("type.list", "a list"),
+        "a string" => message!("type.string", "a string"),
+        Reference::EXPECTED => Reference::EXPECTED.into(),
+        other if other.contains('`') => other.replace('`', "\"").into(),
+        other if other.starts_with("struct ") || other.ends_with("map") => {
+            message!("type.object", "an object")
+        }
+        _ => message!("type.other", "of another type"),
     }
 }
 
 /// Briefly describes a client's value. Shows strings only for enum fields, since others may be secrets.
-fn describe_value(value: Option<&Value>, choice: bool) -> String {
+fn describe_value(value: Option<&Value>, choice: bool) -> Message {
     match value {
-        None | Some(Value::Null) => "null".to_owned(),
-        Some(Value::Bool(value)) => value.to_string(),
-        Some(Value::Number(number)) => number.to_string().chars().take(32).collect(),
-        Some(Value::String(text)) if choice => format!("{:?}", text.chars().take(32).collect::<String>()),
-        Some(Value::String(_)) => "a string".to_owned(),
-        Some(Value::Array(_)) => "a list".to_owned(),
-        Some(Value::Object(_)) => "an object".to_owned(),
+        None | Some(Value::Null) => "null".into(),
+        Some(Value::Bool(value)) => value.to_string().into(),
+        Some(Value::Number(number)) => number.to_string().chars().take(32).collect::<String>().into(),
+        Some(Value::String(text)) if choice => message!(_, "{:?}", text.chars().take(32).collect::<String>()),
+        Some(Value::String(_)) => message!("type.string", "a string"),
+        Some(Value::Array(_)) => message!("type.list", "a list"),
+        Some(Value::Object(_)) => message!("type.object", "an object"),
     }
 }

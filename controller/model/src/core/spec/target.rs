@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use rempart_api::{Kind, Reference};
 
 use crate::core::cidr_block::{CidrBlock, parse_address};
+use crate::core::message::Message;
 
 /// The target of such a reference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,7 +23,7 @@ pub(crate) enum ReferenceTarget {
 
 impl ReferenceTarget {
     /// Classifies `reference` as one of `kinds` or a literal, or returns an error message.
-    pub(crate) fn classify(reference: &Reference, kinds: &[Kind]) -> Result<ReferenceTarget, String> {
+    pub(crate) fn classify(reference: &Reference, kinds: &[Kind]) -> Result<ReferenceTarget, Message> {
         let text = &reference.resource;
         if let Ok(address) = parse_address(text) {
             return Ok(ReferenceTarget::Address(address));
@@ -38,7 +39,10 @@ impl ReferenceTarget {
         let truncated: String = text.chars().take(80).collect();
         let forms = kinds.iter().map(|kind| format!("'{}/NAME'", kind.info().collection));
         let forms = forms.collect::<Vec<_>>().join(", ");
-        Err(format!("{truncated:?} is not a valid target; use {forms} or an address"))
+        Err(message!(
+            "reference.invalid-form",
+            "{truncated:?} is not a valid target; use {forms} or an address"
+        ))
     }
 
     /// The resource's kind.

@@ -15,6 +15,7 @@ use rempart_api::{ErrorCode, Kind, Urn};
 
 use super::{SHARED_TENANT, State};
 use crate::core::command::BatchStep;
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
@@ -167,8 +168,9 @@ impl State {
             let describe_excess = |(countable, limit): (&Countable, &u64)| {
                 let (before, after) = (before.amount(*countable), after.amount(*countable));
                 let noun = countable.noun();
-                (after > before && after > *limit)
-                    .then(|| format!("{limit} {noun} ({before} in use, {after} with this request)"))
+                (after > before && after > *limit).then(|| {
+                    message!("quota.usage", "{limit} {noun} ({before} in use, {after} with this request)")
+                })
             };
             let exceeded: Vec<_> = quota.iter().filter_map(describe_excess).collect();
             if exceeded.is_empty() {
@@ -176,14 +178,18 @@ impl State {
             }
             let name = owner.name();
             let (subject, next) = if owner.kind() == Kind::Tenant {
-                (format!("tenant {name}"), "ask the operator to raise the quota")
+                (
+                    message!("quota.tenant", "tenant {name}"),
+                    message!("quota.ask-operator", "ask the operator to raise the quota"),
+                )
             } else {
-                let subject = format!("workspace {name} of tenant {}", owner.tenant());
-                (subject, "raise the workspace quota if you need more")
+                let subject = message!("quota.workspace", "workspace {name} of tenant {}", owner.tenant());
+                (subject, message!("quota.raise-workspace", "raise the workspace quota if you need more"))
             };
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "quota.exceeded",
                 "quota exceeded: {subject} is limited to {}. Resources count until their deletion has finished; {next}",
-                exceeded.join(", ")
+                Message::join(exceeded, ", ")
             )).with_code(ErrorCode::QuotaExceeded, []));
         }
         Ok(())

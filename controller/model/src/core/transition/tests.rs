@@ -262,7 +262,7 @@ fn table_matches_step_order_and_stored_names() {
         assert_eq!(serde_json::to_value(info.step).unwrap(), info.name);
         assert!(info.limit_s >= MINUTE, "{}", info.name);
         assert!(
-            [info.waits_for, info.next, info.rationale].iter().all(|text| !text.is_empty()),
+            [&*info.waits_for, &*info.next, info.rationale].iter().all(|text| !text.is_empty()),
             "{}",
             info.name
         );
@@ -271,7 +271,7 @@ fn table_matches_step_order_and_stored_names() {
 
 #[test]
 fn explain_describes_every_step() {
-    for info in &STEPS {
+    for info in &*STEPS {
         let (world, urn) = world_in_step(info.step);
         let is_host_step =
             matches!(info.step, Step::HostUnreachable | Step::HypervisorAway | Step::HostRevoked);
@@ -279,8 +279,8 @@ fn explain_describes_every_step() {
             let (_, step) = explained(&world, &urn, audience);
             assert_eq!(step.name, info.name, "{urn}");
             assert_eq!(step.owner, info.owner.name(), "{urn}");
-            assert_eq!(step.waits_for, info.waits_for, "{urn}");
-            assert!(step.next.starts_with(info.next), "{urn}: {}", step.next);
+            assert_eq!(step.waits_for, info.waits_for.as_str(), "{urn}");
+            assert!(step.next.starts_with(&*info.next), "{urn}: {}", step.next);
             assert_eq!(
                 step.next.contains("the state becomes error"),
                 info.on_timeout == TimeoutPolicy::Fail,
@@ -308,7 +308,7 @@ fn explain_describes_every_step() {
 
 #[test]
 fn overdue_step_follows_its_timeout_policy() {
-    for info in &STEPS {
+    for info in &*STEPS {
         let (mut world, urn) = world_in_step(info.step);
         let before = world.get(&urn).clone();
         expire(&mut world, &urn);
@@ -513,7 +513,7 @@ fn step_on_unavailable_host_is_owned_by_operator() {
     world.disconnect("h1");
     let (_, step) = explained(&world, &vm, TENANT);
     assert_eq!((step.name.as_str(), step.owner.as_str()), ("stopping-guest", "operator"));
-    assert_eq!(step.waits_for, Step::HostUnreachable.info().waits_for);
+    assert_eq!(step.waits_for, Step::HostUnreachable.info().waits_for.as_str());
     expire(&mut world, &vm);
     assert_eq!(world.explanation(&vm).unwrap().reason, "HostUnreachable:Overdue");
     world.join("h1", "a", host_report());

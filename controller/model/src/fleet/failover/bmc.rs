@@ -31,8 +31,12 @@ pub(crate) fn admit(
         && new.bmc_password.is_some()
         && host.bmc.as_ref().is_some_and(|bmc| bmc.trouble.is_some());
     if new.bmc_password.is_none() {
-        let missing =
-            || Refusal::invalid(vec![FieldError::new("/spec/bmcPassword", "is required for a new BMC")]);
+        let missing = || {
+            Refusal::invalid(vec![FieldError::new(
+                "/spec/bmcPassword",
+                message!("bmc.required", "is required for a new BMC"),
+            )])
+        };
         new.bmc_password.clone_from(&old.ok_or_else(missing)?.bmc_password);
     }
     let is_unchanged = old.is_some_and(|old| {
@@ -48,7 +52,8 @@ pub(crate) fn admit(
 impl Tx {
     pub(crate) fn request_power_off(&self, host: &str, detail: &mut HostDetail) -> Result<(), Refusal> {
         let Some(bmc) = &mut detail.bmc else {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "bmc.missing",
                 "host {host} has no BMC; add one with: rempart host set-bmc {host}"
             )));
         };

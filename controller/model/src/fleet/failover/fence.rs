@@ -111,7 +111,8 @@ impl Tx {
         detail: &'a mut HostDetail,
     ) -> Result<&'a mut Fence, Refusal> {
         if detail.reachable || !detail.was_seen() {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "failover.not-failed",
                 "host {host} has not failed, so it cannot be fenced; to empty it, drain it"
             )));
         }
@@ -147,7 +148,8 @@ impl Tx {
 
 pub(crate) fn request_recovery(host: &str, detail: &mut HostDetail) -> Result<(), Refusal> {
     let Some(fence) = detail.fence.as_mut().filter(|fence| fence.confirmed_by.is_some()) else {
-        return Err(Refusal::conflict(format!(
+        return Err(Refusal::conflict(message!(
+            "failover.unconfirmed",
             "host {host} may still run its guests; turn it off, and confirm that with: rempart host fence {host}"
         )));
     };

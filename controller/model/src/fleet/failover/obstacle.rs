@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::PowerOffCause;
 use crate::core::command::FailoverStep;
+use crate::core::message::Message;
 use crate::core::object::FenceObstacle;
 use crate::core::state::State;
 use crate::core::version::ClusterVersion;
@@ -16,16 +17,28 @@ impl FenceObstacle {
     }
 
     /// Returns a sentence for operators.
-    pub fn describe(&self, host: &str) -> String {
+    pub fn describe(&self, host: &str) -> Message {
         match self {
-            Self::Responds => format!("Host {host} is not fenced, because another host still reaches it."),
+            Self::Responds => message!(
+                "fence-obstacle.responds",
+                "Host {host} is not fenced, because another host still reaches it."
+            ),
             Self::NoPeer => {
-                format!("Host {host} is not fenced, because no other host has access to its storage pools.")
+                message!(
+                    "fence-obstacle.no-peer",
+                    "Host {host} is not fenced, because no other host has access to its storage pools."
+                )
             }
             Self::PeersSilent => {
-                format!("Host {host} is not fenced, because the hosts that should probe it do not reply.")
+                message!(
+                    "fence-obstacle.peers-silent",
+                    "Host {host} is not fenced, because the hosts that should probe it do not reply."
+                )
             }
-            Self::BlocklistFailed(why) => format!("Host {host} cannot be added to Ceph's blocklist: {why}."),
+            Self::BlocklistFailed(why) => message!(
+                "fence-obstacle.blocklist",
+                "Host {host} cannot be added to Ceph's blocklist: {why}."
+            ),
         }
     }
 }

@@ -81,14 +81,15 @@ impl Tx {
             self.forget_expired();
         }
         if self.state.core.redeemed.len() >= MAX_REDEEMED {
-            return Err(Refusal::conflict(
-                "too many one-time tokens were used recently; try again in a minute",
-            ));
+            return Err(Refusal::conflict(message!(
+                "auth.too-many-one-time-tokens",
+                "too many one-time tokens were used recently; try again in a minute"
+            )));
         }
         if let Some(urn) = urn {
             let object = self.expect(urn)?;
             if object.is_deleting() {
-                return Err(Refusal::conflict(format!("{urn} is being deleted")));
+                return Err(Refusal::conflict(message!("resource.deleting", "{urn} is being deleted")));
             }
         }
         self.consume_token(token)?;
@@ -98,19 +99,26 @@ impl Tx {
     fn consume_token(&mut self, token: &TokenUse) -> Result<(), Refusal> {
         if token.expires_at <= self.now {
             let at = token.expires_at;
-            return Err(Refusal::conflict(format!("this token expired at {at}; request a new one")));
+            return Err(Refusal::conflict(message!(
+                "auth.token-expired-at",
+                "this token expired at {at}; request a new one"
+            )));
         }
         if let Some(restored) = &self.state.core.restored
             && minted_ms(token.id).is_some_and(|minted| minted <= restored.restored_at.unix_ms())
         {
-            return Err(Refusal::conflict(
+            return Err(Refusal::conflict(message!(
+                "auth.token-predates-restore",
                 "this token was issued before the installation was restored from a backup and may already have been used; \
-                 request a new one",
-            ));
+                 request a new one"
+            )));
         }
         self.forget_expired();
         if self.state.core.redeemed.contains_key(&token.id) {
-            return Err(Refusal::conflict("this one-time token has already been used; request a new one"));
+            return Err(Refusal::conflict(message!(
+                "auth.token-used",
+                "this one-time token has already been used; request a new one"
+            )));
         }
         Arc::make_mut(&mut self.state.core.redeemed).insert(token.id, token.expires_at);
         Ok(())

@@ -4,6 +4,7 @@ use rempart_api::fleet::HostState;
 
 use crate::core::capacity::HostOffer;
 use crate::core::explanation::{Explanation, since};
+use crate::core::message::Message;
 use crate::core::object::{HostDetail, Object};
 use crate::core::state::State;
 use crate::core::state::queries::host_state;
@@ -42,7 +43,7 @@ fn explain_disk_space(state: &State, object: &Object, host: &HostDetail) -> Opti
     } else {
         return None;
     };
-    Some(Explanation::new(reason, message.clone(), message))
+    Some(Explanation::shared(reason, message))
 }
 
 /// Describes the first address of the host or its provider network that is allocated to a tenant.
@@ -63,9 +64,11 @@ fn format_size(mib: u64) -> String {
 /// Explains the host object itself, for operators.
 pub(crate) fn explain(state: &State, object: &Object, host: &HostDetail) -> Option<Explanation> {
     let name = object.urn.name();
-    let both = |reason, mut message: String| {
-        message.extend(state.fence_obstacle(name).map(|obstacle| format!(" {}", obstacle.describe(name))));
-        Some(Explanation::new(reason, message.clone(), message))
+    let both = |reason, message: Message| {
+        let message = message.followed_by(
+            state.fence_obstacle(name).map(|obstacle| obstacle.describe(name)).unwrap_or_default(),
+        );
+        Some(Explanation::shared(reason, message))
     };
     match host_state(object, host) {
         HostState::Revoked => both(
@@ -73,33 +76,36 @@ pub(crate) fn explain(state: &State, object: &Object, host: &HostDetail) -> Opti
             format!(
                 "The identity of {name} was revoked. Its agent is rejected, but its guests may still be running. Enrol it with \
                  a new token to readmit it, or delete it once it is empty."
-            ),
+            )
+            .into(),
         ),
         HostState::Joining if host.identity.is_none() => both(
             "Joining",
-            format!("{name} has not enrolled yet; create a join token for it and start its agent."),
+            format!("{name} has not enrolled yet; create a join token for it and start its agent.").into(),
         ),
         HostState::Joining => both(
             "Joining",
-            format!(
-                "{name} has enrolled, but its agent has not connected yet; check that rempart-agent is running on it."
-            ),
+            format!("{name} has enrolled, but its agent has not connected yet; check that rempart-agent is running on it."
+            ).into(),
         ),
         HostState::Unreachable if host.fence.is_some() && state.on_host(name).next().is_none() => both(
             "Fenced",
-            format!(
+            message!(
+                "failover.host-failed-empty",
                 "{name} has failed, and its resources have left it. Repair it, or remove it: rempart host remove {name}"
             ),
         ),
         HostState::Unreachable if host.fence.is_some() => both(
             "Fenced",
-            format!(
+            message!(
+                "failover.host-failed",
                 "{name} has failed. Instances with failover enabled restart on other hosts once its fence covers their volumes."
             ),
         ),
         HostState::Cordoned if host.fence.is_some() => both(
             "Fenced",
-            format!(
+            message!(
+                "failover.host-back",
                 "{name} is back after a failover. It takes instances again once it has removed its stale guests and left Ceph's blocklist."
             ),
         ),
@@ -109,13 +115,14 @@ pub(crate) fn explain(state: &State, object: &Object, host: &HostDetail) -> Opti
                 "The agent of {name} has been unreachable{}. Its guests may still be running. Check the host, its network and \
                  rempart-agent.",
                 since(host.since)
-            ),
+            )
+            .into(),
         ),
         HostState::NoHypervisor => {
             let health = &host.report.hypervisor;
             both(
                 "HypervisorUnavailable",
-                format!("libvirtd has not responded{}: {}", since(health.since), health.reason),
+                format!("libvirtd has not responded{}: {}", since(health.since), health.reason).into(),
             )
         }
         HostState::Cordoned | HostState::Ready
@@ -124,27 +131,25 @@ pub(crate) fn explain(state: &State, object: &Object, host: &HostDetail) -> Opti
             Some(problem)
         }
         HostState::Cordoned | HostState::Ready if let Some(conflict) = address_conflict(state, host) => {
-            both("AddressConflict", conflict)
+            both("AddressConflict", conflict.into())
         }
         HostState::Cordoned | HostState::Ready if !host.report.unexpected_domains.is_empty() => {
             let unexpected = &host.report.unexpected_domains;
             let names: Vec<_> = unexpected.iter().map(|domain| domain.name.as_str()).collect();
             both(
                 "UnexpectedDomains",
-                format!("{} unmanaged libvirt domains, left untouched: {}", names.len(), names.join(", ")),
+                format!("{} unmanaged libvirt domains, left untouched: {}", names.len(), names.join(", ")).into(),
             )
         }
         HostState::Cordoned if host.drain.is_some() => both(
             "Cordoned",
-            format!(
-                "{name} is being drained: its instances and volumes move to other hosts. Uncordon it to end the drain."
-            ),
+            format!("{name} is being drained: its instances and volumes move to other hosts. Uncordon it to end the drain."
+            ).into(),
         ),
         HostState::Cordoned => both(
             "Cordoned",
-            format!(
-                "{name} is cordoned: it accepts no new instances, and existing ones are unaffected. Uncordon it to resume placement."
-            ),
+            format!("{name} is cordoned: it accepts no new instances, and existing ones are unaffected. Uncordon it to resume placement."
+            ).into(),
         ),
         HostState::Ready => None,
     }

@@ -26,7 +26,7 @@ impl SpecRules for HostSpec {
             let names = CpuModel::NEWEST_FIRST.map(CpuModel::name).join(", ");
             faults.push(FieldError::new(
                 "/spec/cpuModel",
-                format!("must be one of the supported CPU models: {names}"),
+                message!("host.unknown-cpu-model", "must be one of the supported CPU models: {names}"),
             ));
         }
         if let Some(overcommit) = &self.overcommit {
@@ -88,7 +88,10 @@ fn check_bmc(host: &HostSpec, faults: &mut Vec<FieldError>) {
     let HostSpec { bmc_url, bmc_username, bmc_password, bmc_certificate_sha256, .. } = host;
     let Some(url) = bmc_url else {
         if bmc_username.is_some() || bmc_password.is_some() || bmc_certificate_sha256.is_some() {
-            faults.push(FieldError::new("/spec/bmcUrl", "is required with any other setting of a BMC"));
+            faults.push(FieldError::new(
+                "/spec/bmcUrl",
+                message!("bmc.url-required", "is required with any other setting of a BMC"),
+            ));
         }
         return;
     };
@@ -97,12 +100,15 @@ fn check_bmc(host: &HostSpec, faults: &mut Vec<FieldError>) {
     if url.strip_prefix("https://").is_none_or(|rest| rest.is_empty() || rest.contains(is_forbidden)) {
         faults.push(FieldError::new(
             "/spec/bmcUrl",
-            "must be an HTTPS URL without credentials, query or fragment",
+            message!("bmc.url-invalid", "must be an HTTPS URL without credentials, query or fragment"),
         ));
     }
     match bmc_username {
         Some(name) if !name.is_empty() => check_text(faults, "/spec/bmcUsername", name, 255),
-        _ => faults.push(FieldError::new("/spec/bmcUsername", "is required for a new BMC")),
+        _ => faults.push(FieldError::new(
+            "/spec/bmcUsername",
+            message!("bmc.required", "is required for a new BMC"),
+        )),
     }
     if let Some(password) = bmc_password {
         secret::check_stored(faults, "/spec/bmcPassword", password);
@@ -114,7 +120,7 @@ fn check_bmc(host: &HostSpec, faults: &mut Vec<FieldError>) {
     if !bmc_certificate_sha256.iter().all(is_fingerprint) {
         faults.push(FieldError::new(
             "/spec/bmcCertificateSha256",
-            "must be 64 hexadecimal digits, with or without colons",
+            message!("bmc.fingerprint-invalid", "must be 64 hexadecimal digits, with or without colons"),
         ));
     }
 }

@@ -59,7 +59,7 @@ pub(crate) fn awaited_change(instance: &Object) -> Option<(MigrationSpec, Migrat
 }
 
 fn cannot_move(subject: &Object, why: impl Display) -> Refusal {
-    Refusal::conflict(format!("{} cannot be migrated: {why}", subject.urn))
+    Refusal::conflict(message!("migration.refused", "{} cannot be migrated: {why}", subject.urn))
         .with_code(ErrorCode::CannotMigrate, [subject.urn.clone()])
 }
 
@@ -73,7 +73,10 @@ impl<'a> MigrationPlan<'a> {
         let by_name = || state.get(&spec.resource.parse::<Urn>().ok()?);
         let named = Uuid::try_parse(&spec.resource).ok().and_then(|uid| state.by_uid(uid)).or_else(by_name);
         let Some(named) = named.filter(|object| object.work().is_some()) else {
-            let why = "names no instance or volume; list them with: rempart fleet instances";
+            let why = message!(
+                "migration.resource-unknown",
+                "names no instance or volume; list them with: rempart fleet instances"
+            );
             return Err(Refusal::invalid(vec![FieldError::new("/spec/resource", why)]));
         };
         Self::of(state, named, spec, cause).map_err(|why| cannot_move(named, why))
@@ -277,7 +280,7 @@ impl<'a> MigrationPlan<'a> {
             return Err(MoveObstacle::OtherAcceleration);
         }
         if let Some(missing) = self.state.missing_hardware(host, hardware) {
-            return Err(MoveObstacle::MissingHardware(missing));
+            return Err(MoveObstacle::MissingHardware(missing.to_string()));
         }
         // A guest's kernel chooses instructions and registers by vendor when it boots, and would crash after the handover.
         if let (Some(from), Some(to)) = (&source.traits.cpu_vendor, &target.traits.cpu_vendor)

@@ -16,7 +16,10 @@ impl SpecRules for MigrationSpec {
         if !(1..=512).contains(&self.resource.len()) {
             faults.push(FieldError::new(
                 "/spec/resource",
-                "must be the full name or the UID of an instance or volume",
+                message!(
+                    "migration.resource-required",
+                    "must be the full name or the UID of an instance or volume"
+                ),
             ));
         }
         for (pointer, name) in [("/spec/host", &self.host), ("/spec/pool", &self.pool)] {
@@ -24,7 +27,10 @@ impl SpecRules for MigrationSpec {
             faults.extend(error.map(|error| FieldError::new(pointer, error.to_string())));
         }
         if self.bandwidth_mib.is_some_and(|limit| !(1..=1_000_000).contains(&limit)) {
-            faults.push(FieldError::new("/spec/bandwidthMiB", "must be between 1 and 1000000"));
+            faults.push(FieldError::new(
+                "/spec/bandwidthMiB",
+                message!("migration.bandwidth", "must be between 1 and 1000000"),
+            ));
         }
     }
 

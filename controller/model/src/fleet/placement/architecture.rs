@@ -53,7 +53,8 @@ pub fn check_architecture(state: &State, put: &PutCommand) -> Result<(), Refusal
     }
     match (image_architecture(state, new, &put.urn), sku_architecture(state, new, &put.urn)) {
         (Some(image), Some(size)) if image != size => {
-            let why = format!(
+            let why = message!(
+                "instance.architecture-mismatch",
                 "the image is built for {}, but SKU {} is for {} hosts; use another SKU or another image",
                 image.name(),
                 new.sku_ref.resource,

@@ -1,10 +1,9 @@
 //! Explains why an instance has no host: counts per rule for its tenant, hosts by name for operators.
 
-use std::fmt::Write as _;
-
 use super::{MAX_NAMED_HOSTS, PlacementVerdict, VerdictCache};
 use crate::core::capacity::requirements::PlacementRule;
 use crate::core::explanation::Explanation;
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::spec::Spec;
 use crate::core::state::State;
@@ -17,39 +16,51 @@ pub(crate) fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -
     }
     let verdict = verdicts.of(state, object);
     if verdict.host.is_some() {
-        let message = "A suitable host was found; the instance will be placed shortly.";
-        return Explanation::new("NoHost", message, message);
+        let message = message!(
+            "placement.host-found",
+            "A suitable host was found; the instance will be placed shortly."
+        );
+        return Explanation::shared("NoHost", message);
     }
     if let Spec::Instance(spec) = &object.spec
         && verdict.refusals.contains_key(&PlacementRule::InstanceSize)
     {
-        let message = format!(
+        let message = message!(
+            "placement.sku-deleted",
             "The instance's SKU ({}) was deleted before the instance could be placed, and cannot be changed now. Delete the \
              instance and recreate it with an existing SKU; its volumes keep their data. Alternatively, ask the operator to \
              recreate the SKU: the instance is then placed as soon as a host can run it.",
             spec.sku_ref.resource
         );
-        return Explanation::new("SizeGone", message.clone(), message);
+        return Explanation::shared("SizeGone", message);
     }
     if verdict.refusals.is_empty() {
         return Explanation::new(
             "NoHost",
-            "No host has joined this region yet. The instance will be placed as soon as one does.",
-            "No host has joined this region yet. Enrol one, and start its agent.",
+            message!(
+                "placement.no-hosts",
+                "No host has joined this region yet. The instance will be placed as soon as one does."
+            ),
+            message!(
+                "placement.no-hosts-operator",
+                "No host has joined this region yet. Enrol one, and start its agent."
+            ),
         );
     }
     let counts = counts(&verdict);
     let tenant = if verdict.refusals.keys().any(|rule| matches!(rule, PlacementRule::Agent(_))) {
-        format!(
+        message!(
+            "agent.no-host",
             "No host can currently run this instance: {counts}. It waits for an operator to upgrade those agents."
         )
     } else {
-        format!(
+        message!(
+            "placement.no-fit",
             "No host can currently run this instance: {counts}. It will be placed as soon as one can; a smaller SKU or another zone may \
              be available immediately."
         )
     };
-    let operator = format!("{tenant} By host: {}.", by_name(&verdict));
+    let operator = tenant.followed_by(message!("placement.by-host", "By host: {}.", by_name(&verdict)));
     Explanation::new("NoHost", tenant, operator)
 }
 
@@ -57,63 +68,66 @@ pub(crate) fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -
 fn explain_gathering(state: &State, instance: &Object, step: GatherStep<'_>) -> Explanation {
     let (reason, tenant, detail) = match step {
         GatherStep::Move { volume, .. } | GatherStep::Wait(volume) => {
-            let mut message =
-                format!("Volume {} is being moved to a host that can run the instance.", volume.urn.name());
+            let mut message = message!(
+                "gather.moving",
+                "Volume {} is being moved to a host that can run the instance.",
+                volume.urn.name()
+            );
             if !failed_targets(state, instance, volume).is_empty() {
-                message += " An earlier attempt failed; contact the operator if the instance keeps waiting.";
+                message = message.followed_by(message!(
+                    "gather.retrying",
+                    "An earlier attempt failed; contact the operator if the instance keeps waiting."
+                ));
             }
-            ("AwaitingMigration", message, "To follow the move, run: rempart list migrations".to_owned())
+            (
+                "AwaitingMigration",
+                message,
+                message!("gather.follow", "To follow the move, run: rempart list migrations"),
+            )
         }
         GatherStep::OtherZone { volume, zone } => {
-            let message = format!(
+            let message = message!(
+                "gather.other-zone",
                 "Volume {} is stored in zone {zone}, and cannot move to another zone. Create the instance in that zone, or use a \
                  volume that is restored from a backup.",
                 volume.urn.name()
             );
-            return Explanation::new("NoHost", message.clone(), message);
+            return Explanation::shared("NoHost", message);
         }
         GatherStep::Blocked { volume, why } => {
             if let Some(locked) = locked::explain_obstacle(volume) {
                 return locked;
             }
-            let message = format!(
+            let message = message!(
+                "gather.blocked",
                 "Volume {} cannot be moved to a host that can run the instance. It will be moved as soon as that is possible; \
                  check the volume's state, or contact the operator.",
                 volume.urn.name()
             );
-            ("NoHost", message, format!("Blocked: {why}."))
+            ("NoHost", message, message!("migration.blocked", "Blocked: {why}."))
         }
         GatherStep::NoCapacity { demand, volumes } => {
             let verdict = demand.gathering_verdict(state, &volumes);
-            let message = format!(
+            let message = message!(
+                "gather.no-capacity",
                 "No host can currently run this instance: {}. It will be placed as soon as one can, and its volumes will be moved there.",
                 counts(&verdict)
             );
-            ("NoHost", message, format!("By host: {}.", by_name(&verdict)))
+            ("NoHost", message, message!("placement.by-host", "By host: {}.", by_name(&verdict)))
         }
     };
-    let operator = format!("{tenant} {detail}");
+    let operator = message!(_, "{tenant} {detail}");
     Explanation::new(reason, tenant, operator)
 }
 
-fn counts(verdict: &PlacementVerdict) -> String {
-    let mut text = String::new();
-    for (rule, count) in &verdict.refusals {
-        let separator = if text.is_empty() { "" } else { ", " };
-        let _ = write!(text, "{separator}{count} {}", rule.tenant_description());
-    }
-    text
+fn counts(verdict: &PlacementVerdict) -> Message {
+    Message::join(verdict.refusals.iter().map(|(rule, count)| rule.describe(&count.to_string())), ", ")
 }
 
-fn by_name(verdict: &PlacementVerdict) -> String {
-    let mut text = String::new();
-    for (host, rule) in &verdict.by_name {
-        let separator = if text.is_empty() { "" } else { "; " };
-        let _ = write!(text, "{separator}{host} {}", rule.tenant_description());
+fn by_name(verdict: &PlacementVerdict) -> Message {
+    let named = Message::join(verdict.by_name.iter().map(|(host, rule)| rule.describe(host)), "; ");
+    match verdict.refusals.values().sum::<usize>().saturating_sub(MAX_NAMED_HOSTS) {
+        0 => named,
+        rest => message!("list.further-items", "{named}; and {rest} more"),
     }
-    let all: usize = verdict.refusals.values().sum();
-    if all > MAX_NAMED_HOSTS {
-        let _ = write!(text, "; and {} more", all - MAX_NAMED_HOSTS);
-    }
-    text
 }

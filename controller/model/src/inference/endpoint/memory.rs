@@ -9,6 +9,7 @@ use rempart_api::inference::gateway::{
 };
 use rempart_api::{Kind, Urn};
 
+use crate::core::message::Message;
 use crate::core::object::{Object, StoredModel};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::Spec;
@@ -113,7 +114,7 @@ impl State {
         tenant: &str,
         demand: &MemoryDemand,
         has_gpus: bool,
-    ) -> Result<Urn, String> {
+    ) -> Result<Urn, Message> {
         let offered =
             [tenant, SHARED_TENANT].into_iter().flat_map(|tenant| self.of_tenant(Kind::InstanceSku, tenant));
         let (gb, video_gb) = demand.gb_and_video_gb(has_gpus);
@@ -125,10 +126,12 @@ impl State {
         });
         let MemoryDemand { context_tokens, parallel_requests, .. } = demand;
         fitting.min().map(|(.., sku)| sku.clone()).ok_or_else(|| match video_gb {
-            None => format!(
+            None => message!(
+                "endpoint.no-sku",
                 "the model needs {gb} GB of memory with {parallel_requests} × {context_tokens} tokens of context, which no SKU has; choose a smaller model, a shorter context or fewer parallel requests, or ask the operator for a larger SKU"
             ),
-            Some(video_gb) => format!(
+            Some(video_gb) => message!(
+                "endpoint.no-gpu-sku",
                 "the model needs {video_gb} GB of usable video memory and {gb} GB of memory with {parallel_requests} × {context_tokens} tokens of context, which no SKU has; choose a smaller model, a shorter context or fewer parallel requests, or ask the operator for such a SKU"
             ),
         })
@@ -160,15 +163,23 @@ impl State {
                 if u128::from(model.file.size_bytes) + SYSTEM_BYTES <= available << 30 {
                     return Ok(());
                 }
-                format!("the SKU has {available} GB of memory, which cannot hold the model; choose one with {gb} GB or more")
+                message!(
+                    "endpoint.sku-too-small",
+                    "the SKU has {available} GB of memory, which cannot hold the model; choose one with {gb} GB or more"
+                )
             }
-            (Some(_), None, _) => "the SKU does not state the memory of its GPUs; choose another one, or ask the operator for a SKU with gpu.ram".to_owned(),
+            (Some(_), None, _) => message!(
+                "endpoint.video-memory-unknown",
+                "the SKU does not state the memory of its GPUs; choose another one, or ask the operator for a SKU with gpu.ram"
+            ),
             (.., Err(no_sku)) => no_sku,
-            (Some(gb), Some(available), Ok(sku)) => format!(
+            (Some(gb), Some(available), Ok(sku)) => message!(
+                "endpoint.gpus-too-small",
                 "the SKU has {available} GB of usable video memory, but the model needs {gb} GB with {parallel_requests} × {context_tokens} tokens of context; choose a larger SKU such as {}, a shorter context or fewer parallel requests",
                 sku.name()
             ),
-            (None, _, Ok(sku)) => format!(
+            (None, _, Ok(sku)) => message!(
+                "endpoint.context-too-large",
                 "the SKU has {available} GB of memory, but the model needs {gb} GB with {parallel_requests} × {context_tokens} tokens of context; choose a larger SKU such as {}, a shorter context or fewer parallel requests",
                 sku.name()
             ),

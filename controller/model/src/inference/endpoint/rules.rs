@@ -26,8 +26,10 @@ impl SpecRules for ModelEndpointSpec {
         check_zone(state, faults, "/spec/zone", &self.zone);
         // A bare name would become ambiguous when another network gets a subnet of that name.
         if !self.subnet_ref.resource.contains("networks/") {
-            faults
-                .push(FieldError::new("/spec/subnetRef", "must have the form networks/NETWORK/subnets/NAME"));
+            faults.push(FieldError::new(
+                "/spec/subnetRef",
+                message!("endpoint.subnet-form", "must have the form networks/NETWORK/subnets/NAME"),
+            ));
         }
         for (pointer, value, low, high) in [
             ("/spec/contextTokens", self.context_tokens, 256, 1 << 20),
@@ -93,17 +95,26 @@ fn check_keys(faults: &mut Vec<FieldError>, keys: &[ApiKey]) {
             (format!("/spec/apiKeys/{position}/name"), format!("/spec/apiKeys/{position}/sha256"));
         check_text(faults, &*name, &key.name, 64);
         if key.name.chars().any(char::is_control) {
-            faults.push(FieldError::new(name, "must not contain control characters"));
+            faults.push(FieldError::new(
+                name,
+                message!("endpoint.control-characters", "must not contain control characters"),
+            ));
         } else if !names.insert(&key.name) {
             faults.push(FieldError::new(
                 name,
-                "is the name of another key; choose a new name, or revoke that key",
+                message!(
+                    "endpoint.key-name-taken",
+                    "is the name of another key; choose a new name, or revoke that key"
+                ),
             ));
         }
         check_digest(faults, &digest, &key.sha256);
         // Otherwise a key would still work after the revocation of one of its names.
         if !digests.insert(&key.sha256) {
-            faults.push(FieldError::new(digest, "is listed under another name; generate a new key"));
+            faults.push(FieldError::new(
+                digest,
+                message!("endpoint.key-duplicated", "is listed under another name; generate a new key"),
+            ));
         }
     }
 }
@@ -112,11 +123,17 @@ fn check_tls(faults: &mut Vec<FieldError>, spec: &ModelEndpointSpec) {
     if let Some(domains) = &spec.domains {
         check_domains(faults, domains);
         if spec.public_ip != Some(true) {
-            let why = "is required with domains, which the certificate authority must reach; remove the automatic certificate too (--no-certificate)";
+            let why = message!(
+                "endpoint.domains-need-public",
+                "is required with domains, which the certificate authority must reach; remove the automatic certificate too (--no-certificate)"
+            );
             faults.push(FieldError::new("/spec/publicIp", why));
         }
     } else if spec.certificate.is_none() && spec.public_ip == Some(true) {
-        let why = "is required with a public address, on which the endpoint serves only HTTPS; upload one, or give a domain for an automatic one";
+        let why = message!(
+            "endpoint.public-needs-certificate",
+            "is required with a public address, on which the endpoint serves only HTTPS; upload one, or give a domain for an automatic one"
+        );
         return faults.push(FieldError::new("/spec/certificate", why));
     }
     check_upload(faults, spec.certificate.as_deref(), spec.private_key.as_ref());

@@ -70,6 +70,9 @@ pub(crate) fn explain_certificate(state: &State, endpoint: &Object) -> Option<(P
         let phase = if has_expired { Phase::Error } else { Phase::Active };
         return Some((phase, certificates::status::explain(state, automatic)?));
     }
-    let message = "The certificate has expired, so clients refuse to connect. Upload a renewed one.";
-    has_expired.then(|| (Phase::Error, Explanation::new("CertificateExpired", message, message)))
+    let message = message!(
+        "endpoint.certificate-expired",
+        "The certificate has expired, so clients refuse to connect. Upload a renewed one."
+    );
+    has_expired.then(|| (Phase::Error, Explanation::shared("CertificateExpired", message)))
 }

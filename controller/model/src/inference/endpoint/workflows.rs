@@ -36,7 +36,10 @@ impl Plan<Box<Serve>, ModelEndpointSpec> for Planner<'_> {
         self.authorise(urn, VerbSet::PUT, "create")?;
         self.existing(&workspace)?;
         if request.gpu && request.sku.is_some() {
-            return Err(invalid("/gpu", "chooses the SKU itself; omit one of the two"));
+            return Err(invalid(
+                "/gpu",
+                message!("endpoint.gpu-or-sku", "chooses the SKU itself; omit one of the two"),
+            ));
         }
         match self.live(urn).filter(|_| request.api_key.is_none()) {
             Some(old) => self.change_endpoint(&old, request)?,
@@ -53,7 +56,10 @@ impl Plan<Box<Serve>, ModelEndpointSpec> for Planner<'_> {
         if let Some(trained) =
             trained.filter(|trained| context.is_some_and(|context| context.get() > *trained))
         {
-            self.warn(format!("the model supports only {trained} tokens of context; a longer context takes memory, but is not used"));
+            self.warn(message!(
+                "endpoint.context-unused",
+                "the model supports only {trained} tokens of context; a longer context takes memory, but is not used"
+            ));
         }
         // The leader creates the parts later, so a quota or a name that is taken would otherwise show only in the status.
         self.check_parts(&endpoint)
@@ -76,8 +82,12 @@ impl Plan<RevokeKey, ModelEndpointSpec> for Planner<'_> {
         if names.contains(&request.name) {
             return Ok(());
         }
-        let names = if names.is_empty() { "none".to_owned() } else { list_names(names.into_iter()) };
-        let why = format!("endpoint {} has no key of that name; its keys: {names}", urn.name());
+        let names = if names.is_empty() { "none".into() } else { list_names(names.into_iter()) };
+        let why = message!(
+            "endpoint.unknown-key",
+            "endpoint {} has no key of that name; its keys: {names}",
+            urn.name()
+        );
         Err(Refusal::new(RefusalClass::NotFound, why))
     }
 }
@@ -85,8 +95,9 @@ impl Plan<RevokeKey, ModelEndpointSpec> for Planner<'_> {
 impl Planner<'_> {
     fn create_endpoint(&mut self, urn: &Urn, request: &Serve) -> Result<(), Refusal> {
         self.check_free(urn)?;
-        let model =
-            request.model.as_deref().ok_or_else(|| invalid("/model", "is required for a new endpoint"))?;
+        let model = request.model.as_deref().ok_or_else(|| {
+            invalid("/model", message!("endpoint.model-required", "is required for a new endpoint"))
+        })?;
         let model = self.model(urn, model)?;
         let zone = request.zone.clone().unwrap_or_else(|| self.default_zone(&[]));
         let mut spec = self.stated_settings(urn, request, &zone)?;
@@ -131,17 +142,32 @@ impl Planner<'_> {
         self.update(urn, |put| put.spec = spec)?;
         if revision(self.state(), old) != revision(self.state(), &*self.existing(urn)?) {
             self.note(ChangeAction::Restart, &PartNames::of(urn).instance);
-            self.warn(format!(
+            self.warn(message!(
+                "endpoint.new-instance",
                 "endpoint {} gets a new instance: it does not answer until that has started, and its token counts start from zero",
                 urn.name()
             ));
         } else if serving(self.state(), old) != serving(self.state(), &*self.existing(urn)?) {
-            self.warn(format!("endpoint {} reloads its model, and does not answer meanwhile", urn.name()));
+            self.warn(message!(
+                "endpoint.reloads",
+                "endpoint {} reloads its model, and does not answer meanwhile",
+                urn.name()
+            ));
         }
         if stops_serving {
-            self.warn(format!("endpoint {} stops serving, and answers again once its domains resolve to its public address and its certificate is issued; its image must be of release 0.5.0 or later", urn.name()));
+            self.warn(message!(
+                "endpoint.stops-http",
+                "endpoint {} stops serving, and answers again once its domains resolve to its public address and its certificate is \
+                 issued; its image must be of release 0.5.0 or later",
+                urn.name()
+            ));
         } else if request.domains.is_some() && old.spec.to_json()["domains"].is_null() {
-            self.warn(format!("endpoint {} serves its uploaded certificate until the automatic one is issued; that needs an image of release 0.5.0 or later", urn.name()));
+            self.warn(message!(
+                "endpoint.keeps-upload",
+                "endpoint {} serves its uploaded certificate until the automatic one is issued; that needs an image of release 0.5.0 \
+                 or later",
+                urn.name()
+            ));
         }
         Ok(())
     }
@@ -191,9 +217,15 @@ impl Planner<'_> {
             let offered = self.state().of_kind(Kind::Model).filter(|model| model.stored_model().is_some());
             let why = match list_names(offered.map(|model| model.urn.name().to_owned())) {
                 names if names.is_empty() => {
-                    "the catalogue has no models; ask the operator to add one".to_owned()
+                    message!(
+                        "endpoint.empty-catalogue",
+                        "the catalogue has no models; ask the operator to add one"
+                    )
                 }
-                names => format!("model {name} is not in the catalogue; available: {names}"),
+                names => message!(
+                    "endpoint.unknown-model",
+                    "model {name} is not in the catalogue; available: {names}"
+                ),
             };
             Refusal::new(RefusalClass::NotFound, why).with_code(ErrorCode::NotFound, [urn.clone()])
         })
@@ -232,7 +264,8 @@ impl Planner<'_> {
         };
         let name = if has_gpus { DEFAULT_GPU_IMAGE } else { DEFAULT_IMAGE };
         let image = newest(has_gpus).or_else(|| newest(true)).ok_or_else(|| {
-            Refusal::conflict(format!(
+            Refusal::conflict(message!(
+                "endpoint.no-image",
                 "this installation has no image for model endpoints; ask the operator to share one named {name}"
             ))
         })?;

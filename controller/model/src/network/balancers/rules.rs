@@ -34,7 +34,10 @@ impl SpecRules for LoadBalancerSpec {
         let members: usize =
             all_backends(self).map(|backend| backend.target.members.iter().flatten().count()).sum();
         if members > MAX_TOTAL_MEMBERS {
-            let why = format!("must have at most {MAX_TOTAL_MEMBERS} members in all; got {members}");
+            let why = message!(
+                "balancer.too-many-members",
+                "must have at most {MAX_TOTAL_MEMBERS} members in all; got {members}"
+            );
             faults.push(FieldError::new("/spec/frontends", why));
         }
         for (position, frontend) in self.frontends.iter().enumerate().take(MAX_FRONTENDS) {
@@ -42,7 +45,11 @@ impl SpecRules for LoadBalancerSpec {
             let collides =
                 |other: &Frontend| other.port == frontend.port && other.protocol.overlaps(frontend.protocol);
             if self.frontends[..position].iter().any(collides) {
-                let why = format!("port {} already has a frontend for this protocol", frontend.port);
+                let why = message!(
+                    "balancer.port-taken",
+                    "port {} already has a frontend for this protocol",
+                    frontend.port
+                );
                 faults.push(FieldError::new(format!("{pointer}/port"), why));
             }
             let own = all_backends(self).filter(|backend| backend.position.0 == position);
@@ -108,7 +115,10 @@ impl Tx {
         if let Some(link) = balancer.spec.links().into_iter().find(is_foreign) {
             return Err(Refusal::invalid(vec![FieldError::new(
                 link.pointer,
-                "must be a certificate of the load balancer's workspace",
+                message!(
+                    "balancer.foreign-certificate",
+                    "must be a certificate of the load balancer's workspace"
+                ),
             )]));
         }
         self.retain_certificates(balancer)?;
@@ -124,7 +134,10 @@ impl Tx {
         let Some((old, new)) = old.zip(state.balancer(balancer)) else { return Ok(()) };
         let is_added = new.ports_with_routing().any(|port| old.ports_with_routing().all(|own| own != port));
         if is_added && balancer.service_hosts().iter().any(|host| state.is_outdated_for(&new, host)) {
-            let why = "the hosts of this load balancer have an agent that is too old for these settings; an operator must first upgrade those agents";
+            let why = message!(
+                "balancer.old-agents",
+                "the hosts of this load balancer have an agent that is too old for these settings; an operator must first upgrade those agents"
+            );
             return Err(Refusal::conflict(why).with_code(ErrorCode::AgentTooOld, [balancer.urn.clone()]));
         }
         Ok(())
@@ -146,12 +159,14 @@ impl Tx {
                 spec.frontends.iter().map(|frontend| frontend.certificate_refs().len()).sum::<usize>();
         }
         if proxies > MAX_PROXIES_PER_TENANT {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "balancer.too-many-proxies",
                 "a tenant may have {MAX_PROXIES_PER_TENANT} load balancers with HTTP or the PROXY protocol; delete one, or add the port to one of them"
             )));
         }
         if certificates > MAX_CERTIFICATES_PER_TENANT {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "balancer.too-many-certificates",
                 "the HTTPS ports of a tenant may have {MAX_CERTIFICATES_PER_TENANT} certificates in all, but would have {certificates}; remove some, or combine their domains"
             )));
         }
@@ -171,9 +186,10 @@ impl Tx {
         let fault = |link: Link<'_>| {
             let nic = state.get(&state.target(balancer, &link).ok()?)?;
             let why = if nic.uid == own.uid {
-                "is the balancer's own NIC; list the NICs of instances".to_owned()
+                message!("balancer.own-nic", "is the balancer's own NIC; list the NICs of instances")
             } else if network_of(nic) != network && !listed.contains(&nic.urn) {
-                format!(
+                message!(
+                    "balancer.nic-elsewhere",
                     "NIC {} is not in the balancer's network {}",
                     nic.urn.name(),
                     network.as_ref().map_or("", Urn::name)
@@ -200,8 +216,10 @@ impl Tx {
         if state.public_addresses(nic).count() < 2 || state.hosts().any(|(host, _)| serves_all(host)) {
             return Ok(());
         }
-        let why =
-            "no host receives the traffic of all these public IPs; use a separate load balancer for each";
+        let why = message!(
+            "balancer.split-addresses",
+            "no host receives the traffic of all these public IPs; use a separate load balancer for each"
+        );
         Err(Refusal::conflict_at("/spec/publicIpRefs", why))
     }
 
@@ -213,7 +231,8 @@ impl Tx {
         if count <= MAX_FRONTENDS_PER_NETWORK {
             return Ok(());
         }
-        Err(Refusal::conflict(format!(
+        Err(Refusal::conflict(message!(
+            "balancer.too-many-ports",
             "the load balancers of network {} may have {MAX_FRONTENDS_PER_NETWORK} ports in all, but would have {count}; remove some, or use another network",
             network.name()
         )))

@@ -10,6 +10,7 @@ use super::backends::{DesiredCheck, backends};
 use super::members::{Balancer, MAX_MEMBERS, Member, is_started};
 use crate::core::command::network::{CheckKey, HealthResult};
 use crate::core::explanation::Explanation;
+use crate::core::message::Message;
 use crate::core::object::{Detail, Object, ProxyState};
 use crate::core::spec::StatusFields;
 use crate::core::state::State;
@@ -145,30 +146,46 @@ fn explain_front(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> 
     let nic =
         state.balancer_nic(balancer.object).filter(|nic| state.public_addresses(nic).next().is_some())?;
     let (message, advice) = if balancer.public_addresses.len() < state.public_addresses(nic).count() {
-        ("A public IP is unreachable, because the balancer's NIC has no address of its IP version.", "")
+        (
+            message!(
+                "balancer.public-version",
+                "A public IP is unreachable, because the balancer's NIC has no address of its IP version."
+            ),
+            Message::default(),
+        )
     } else if !state.has_inbound_route(balancer) {
         (
-            "The public IP is unreachable, because the subnet has no route to an internet gateway that allows inbound connections.",
-            "",
+            message!(
+                "balancer.public-no-route",
+                "The public IP is unreachable, because the subnet has no route to an internet gateway that allows inbound connections."
+            ),
+            Message::default(),
         )
     } else if balancer.object.service_hosts().is_empty() {
         (
-            "The public IP is unreachable, because no host can receive its traffic yet. Contact your operator if this persists.",
-            " It needs a ready host with a current agent, and with provider-interface or routed-blocks for all its addresses.",
+            message!(
+                "balancer.public-no-host",
+                "The public IP is unreachable, because no host can receive its traffic yet. Contact your operator if this persists."
+            ),
+            message!(
+                "balancer.public-no-host-fix",
+                " It needs a ready host with a current agent, and with provider-interface or routed-blocks for all its addresses."
+            ),
         )
     } else {
         return None;
     };
-    Some(Explanation::new("PublicIpUnreachable", message, format!("{message}{advice}")))
+    Some(Explanation::new("PublicIpUnreachable", &message, message!(_, "{message}{advice}")))
 }
 
 /// Explains a member that drops the connections of the proxy. It still counts as healthy, because checks bypass security groups.
 fn explain_closed_member(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> {
     let ClosedMember { name: member, source, port, .. } = state.member_closed_to_proxy(balancer)?;
-    let message = format!(
+    let message = message!(
+        "balancer.member-closed-status",
         "The security groups of {member} do not admit the load balancer. Allow TCP port {port} from {source}."
     );
-    Some(Explanation::new("MemberClosed", message.clone(), message))
+    Some(Explanation::shared("MemberClosed", message))
 }
 
 /// Explains a proxy that serves on no reachable host, or that has failed on one.
@@ -179,18 +196,32 @@ fn explain_proxy(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> 
         .iter()
         .filter(|host| state.host_detail(host).is_some_and(|host| host.reachable));
     if let Some(host) = hosts.clone().find(|host| object.proxy_on(host) == Some(ProxyState::Failed)) {
-        let message = "The proxy has failed on one of its hosts, or has not accepted the latest change. Contact your operator if this persists.";
+        let message = message!(
+            "balancer.proxy-failed",
+            "The proxy has failed on one of its hosts, or has not accepted the latest change. Contact your operator if this persists."
+        );
         return Some(Explanation::new(
             "ProxyFailed",
-            message,
-            format!("{message} The agent's log on {host} has the cause."),
+            &message,
+            message.followed_by(message!(
+                "balancer.proxy-failed-fix",
+                "The agent's log on {host} has the cause."
+            )),
         ));
     }
-    let message = "The proxy for HTTP and the PROXY protocol is not running yet. Contact your operator if this persists.";
-    let advice = || format!("{message} It needs a ready host with a current agent and a tunnel-address.");
+    let message = message!(
+        "balancer.proxy-starting",
+        "The proxy for HTTP and the PROXY protocol is not running yet. Contact your operator if this persists."
+    );
+    let advice = || {
+        message.followed_by(message!(
+            "balancer.proxy-starting-fix",
+            "It needs a ready host with a current agent and a tunnel-address."
+        ))
+    };
     hosts
         .all(|host| object.proxy_on(host).is_none())
-        .then(|| Explanation::new("ProxyStarting", message, advice()))
+        .then(|| Explanation::new("ProxyStarting", &message, advice()))
 }
 
 /// Explains the first problem of a balancer's public IPs, proxy, members or certificates; `None` if all is well, and for any other object.
@@ -211,18 +242,26 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
 
 fn explain_outdated_front(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> {
     let host = balancer.object.service_hosts().iter().find(|host| state.is_outdated_for(balancer, host))?;
-    let message = "A host of this load balancer ignores its routes and member settings, because its agent is too old. Ask your operator to upgrade it.";
-    Some(Explanation::new("AgentTooOld", message, format!("{message} The host is {host}.")))
+    let message = message!(
+        "balancer.old-agent-status",
+        "A host of this load balancer ignores its routes and member settings, because its agent is too old. Ask your operator to upgrade it."
+    );
+    Some(Explanation::new(
+        "AgentTooOld",
+        &message,
+        message.followed_by(message!("balancer.old-agent-host", "The host is {host}.")),
+    ))
 }
 
 /// Explains a listed member whose NIC has been deleted.
 fn explain_lost_member(state: &State, balancer: &Object) -> Option<Explanation> {
     let nic = state.targets(balancer, Kind::Nic).find(|nic| state.get(nic).is_none())?;
-    let message = format!(
+    let message = message!(
+        "balancer.member-lost",
         "Member {} no longer exists. Remove it from the load balancer, or create it again.",
         nic.name()
     );
-    Some(Explanation::new("ReferenceLost", message.clone(), message))
+    Some(Explanation::shared("ReferenceLost", message))
 }
 
 /// Explains the first frontend or route without a member in service.
@@ -242,23 +281,31 @@ fn explain_members(state: &State, Balancer { object, spec, .. }: &Balancer<'_>) 
         {
             (
                 "NoHealthyMember",
-                format!(
+                message!(
+                    "balancer.tls-check-fails",
                     "Port {port} has no healthy member, because the TLS handshake or the request of the health check fails. Check the members' port, certificate and response."
                 ),
             )
         }
         None => (
             "NoMembers",
-            format!("Port {port} has no members. Add an instance, or give one the member labels."),
+            message!(
+                "balancer.no-members",
+                "Port {port} has no members. Add an instance, or give one the member labels."
+            ),
         ),
         Some(member) => {
             let name =
                 member.instance.as_deref().or(member.nic_ref.resource.rsplit('/').next()).unwrap_or_default();
             (
                 if member.state == MemberState::Checking { "AwaitingHealthCheck" } else { "NoHealthyMember" },
-                format!("Port {port} has no healthy member: {name} {}.", member.state.describe()),
+                message!(
+                    "balancer.no-healthy-member",
+                    "Port {port} has no healthy member: {name} {}.",
+                    member.state.describe()
+                ),
             )
         }
     };
-    Some(Explanation::new(reason, message.clone(), message))
+    Some(Explanation::shared(reason, message))
 }

@@ -11,6 +11,7 @@ use rempart_api::{Kind, Urn};
 
 use super::backends::{Backend, backends};
 use super::members::Balancer;
+use crate::core::message::Message;
 use crate::core::state::State;
 use crate::core::state::permissions::VerbSet;
 use crate::network::certificates::facts::{covers, dns_names};
@@ -36,7 +37,7 @@ impl State {
         before: &State,
         written: impl Iterator<Item = &'a Urn>,
         actor: &str,
-    ) -> Vec<String> {
+    ) -> Vec<Message> {
         let written: BTreeSet<&Urn> = written.filter(|urn| self.has_balancers(urn.tenant())).collect();
         let mut networks = BTreeSet::new();
         for state in [before, self] {
@@ -74,7 +75,10 @@ impl State {
         warnings.append(&mut caveats);
         let omitted = warnings.len().saturating_sub(MAX_WARNINGS);
         warnings.truncate(MAX_WARNINGS);
-        warnings.extend((omitted > 0).then(|| format!("further warnings are omitted: {omitted}")));
+        warnings.extend(
+            (omitted > 0)
+                .then(|| message!("balancer.warnings-omitted", "further warnings are omitted: {omitted}")),
+        );
         warnings
     }
 }
@@ -96,7 +100,7 @@ impl<'a> BalancerVersion<'a> {
     }
 
     /// Describes why the traffic of `former`, a backend of the version `old`, is no longer served.
-    fn outage(&self, old: &Self, former: Backend<'_>) -> Option<String> {
+    fn outage(&self, old: &Self, former: Backend<'_>) -> Option<Message> {
         let (name, port) = (self.balancer.object.urn.name(), former.name());
         // The port itself also carries its redirect and its routes.
         let had_members = !old.candidates(former).is_empty();
@@ -110,7 +114,10 @@ impl<'a> BalancerVersion<'a> {
         // The requests of a removed route go to the port's own members.
         let Some(backend) = of_port.filter(|own| own.route.is_none() || own.name() == port).last() else {
             return former.route.is_none().then(|| {
-                format!("port {port} of load balancer {name} stops serving, because it is removed")
+                message!(
+                    "balancer.warning-port-removed",
+                    "port {port} of load balancer {name} stops serving, because it is removed"
+                )
             });
         };
         let (members, uses_members) = (self.candidates(backend), !backend.frontend.redirects());
@@ -128,7 +135,7 @@ impl<'a> BalancerVersion<'a> {
     }
 
     /// Describes the risk of a new route, which takes its requests from members that have served them so far.
-    fn new_route(&self, old: &Self, backend: Backend<'_>) -> Option<String> {
+    fn new_route(&self, old: &Self, backend: Backend<'_>) -> Option<Message> {
         backend.route?;
         let former = Vec::from_iter(
             backends(old.balancer.spec).filter(|own| own.frontend.port == backend.frontend.port),
@@ -143,22 +150,27 @@ impl<'a> BalancerVersion<'a> {
     }
 
     /// Describes members that have not yet shown that they work as `backend` uses them.
-    fn untried(&self, old: &Self, former: Backend<'_>, backend: Backend<'_>) -> Option<String> {
+    fn untried(&self, old: &Self, former: Backend<'_>, backend: Backend<'_>) -> Option<Message> {
         let (name, port) =
             (self.balancer.object.urn.name(), if backend.route.is_some() { backend } else { former }.name());
         (asks_more(former, backend) || self.candidates(backend).is_disjoint(&old.candidates(former))).then(|| {
-            format!("port {port} of load balancer {name} gets other members, or reaches or checks them differently; it stops serving if they are not ready for that")
+            message!(
+                "balancer.warning-untried",
+                "port {port} of load balancer {name} gets other members, or reaches or checks them differently; it stops serving if \
+                 they are not ready for that"
+            )
         })
     }
 
-    fn no_member(&self, backend: Backend<'_>) -> String {
+    fn no_member(&self, backend: Backend<'_>) -> Message {
         let (name, port) = (self.balancer.object.urn.name(), backend.name());
-        format!(
+        message!(
+            "balancer.warning-no-member",
             "port {port} of load balancer {name} stops serving, because it has no running, healthy member"
         )
     }
 
-    fn lost_clients(&self, old: &Self, former: Backend<'_>, backend: Backend<'_>) -> Option<String> {
+    fn lost_clients(&self, old: &Self, former: Backend<'_>, backend: Backend<'_>) -> Option<Message> {
         let (name, port) = (self.balancer.object.urn.name(), backend.frontend.port);
         let admits = |own: &Self, backend: Backend<'_>, client: IpAddr| {
             own.state.admits_client(&own.balancer, backend, own.nics, client)
@@ -171,7 +183,8 @@ impl<'a> BalancerVersion<'a> {
         if let Some(address) =
             addresses.find(|address| is_public(old, *address) && !is_public(self, *address))
         {
-            return Some(format!(
+            return Some(message!(
+                "balancer.warning-address-lost",
                 "port {port} of load balancer {name} stops serving at the public address {address}"
             ));
         }
@@ -179,11 +192,15 @@ impl<'a> BalancerVersion<'a> {
         let guest = self.nics.first().and_then(|nic| nic.detail.addresses.first()).copied();
         let mut clients = old.balancer.external_clients().chain(guest);
         clients.any(|client| admits(old, former, client) && !admits(self, backend, client)).then(|| {
-            format!("port {port} of load balancer {name} stops serving some or all of its clients, because security groups no longer admit them")
+            message!(
+                "balancer.warning-clients-lost",
+                "port {port} of load balancer {name} stops serving some or all of its clients, because security groups no longer \
+                 admit them"
+            )
         })
     }
 
-    fn lost_certificate(&self, old: &Self, former: &Frontend, frontend: &Frontend) -> Option<String> {
+    fn lost_certificate(&self, old: &Self, former: &Frontend, frontend: &Frontend) -> Option<Message> {
         let (name, port) = (self.balancer.object.urn.name(), frontend.port);
         let earlier = old.state.served_certificates(&old.balancer, former);
         // The clients of a redirect continue at the HTTPS port.
@@ -204,7 +221,8 @@ impl<'a> BalancerVersion<'a> {
         }
         let served = self.state.served_certificates(&self.balancer, frontend);
         if served.is_empty() {
-            return Some(format!(
+            return Some(message!(
+                "balancer.warning-no-certificate",
                 "port {port} of load balancer {name} stops serving until a certificate is issued or uploaded"
             ));
         }
@@ -216,7 +234,8 @@ impl<'a> BalancerVersion<'a> {
             .into_iter()
             .filter(|one| covers(&earlier_names, one));
         if let Some(domain) = domains.find(|domain| !covers(&kept, domain)) {
-            return Some(format!(
+            return Some(message!(
+                "balancer.warning-domain-lost",
                 "port {port} of load balancer {name} stops serving {domain}, because none of its certificates has that name"
             ));
         }
@@ -225,34 +244,42 @@ impl<'a> BalancerVersion<'a> {
             .find(|new| earlier.iter().any(|old| chain::is_cut_short(&new.chain, &old.chain)))?
             .urn
             .name();
-        Some(format!(
+        Some(message!(
+            "balancer.warning-chain-cut",
             "certificate {cut} lacks an intermediate certificate that port {port} of load balancer {name} has served so far; clients that need it fail"
         ))
     }
 
     /// Describes a member that drops the connections of the proxy, if that is new or the request is about the balancer itself.
-    fn closed_member(&self, old: Option<&Self>, is_written: bool) -> Option<String> {
+    fn closed_member(&self, old: Option<&Self>, is_written: bool) -> Option<Message> {
         let ClosedMember { name: member, source, port, .. } =
             self.state.member_closed_to_proxy(&self.balancer)?;
         if is_written {
-            return Some(format!(
+            return Some(message!(
+                "balancer.member-closed",
                 "the security groups of {member} do not admit the load balancer; allow TCP port {port} from {source}"
             ));
         }
         let name = self.balancer.object.urn.name();
         old?.state.member_closed_to_proxy(&old?.balancer).is_none().then(|| {
-            format!("the security groups of {member} do not admit load balancer {name}; allow TCP port {port} from {source}")
+            message!(
+                "balancer.warning-member-closed",
+                "the security groups of {member} do not admit load balancer {name}; allow TCP port {port} from {source}"
+            )
         })
     }
 
     /// Returns the lasting conditions that deserve a warning when they begin.
-    fn caveats(&self) -> BTreeSet<String> {
+    fn caveats(&self) -> BTreeSet<Message> {
         let (state, name) = (self.state, self.balancer.object.urn.name());
         let certificates = state.linked(self.balancer.object, Kind::Certificate);
-        let mut caveats: BTreeSet<String> =
+        let mut caveats: BTreeSet<Message> =
             certificates.filter_map(|certificate| status::defect(state, certificate)).collect();
         caveats.extend(state.retained_in_service(&self.balancer).into_iter().map(|certificate| {
-            format!("load balancer {name} keeps serving certificate {certificate} until its successor is issued or uploaded")
+            message!(
+                "balancer.warning-retained",
+                "load balancer {name} keeps serving certificate {certificate} until its successor is issued or uploaded"
+            )
         }));
         let is_closed = |own: &Backend<'_>| {
             let mut clients = self.balancer.external_clients();
@@ -260,10 +287,19 @@ impl<'a> BalancerVersion<'a> {
                 && clients.any(|client| !state.admits_client(&self.balancer, *own, self.nics, client))
         };
         caveats.extend(backends(self.balancer.spec).filter(is_closed).map(|own| {
-            format!("the members of port {} see the addresses of external clients, and their security groups do not admit them all; allow port {} if the service is for everyone", own.name(), own.target_port())
+            message!(
+                "balancer.warning-external-clients",
+                "the members of port {} see the addresses of external clients, and their security groups do not admit them all; \
+                 allow port {} if the service is for everyone",
+                own.name(), own.target_port()
+            )
         }));
         caveats.extend(backends(self.balancer.spec).any(|backend| backend.uses_http2()).then(|| {
-            format!("if load balancer {name} runs on Debian 12, a gRPC call may be repeated when its member dies, and a stream that the member ends first may lose its status; a tcp port avoids both")
+            message!(
+                "balancer.warning-grpc",
+                "if load balancer {name} runs on Debian 12, a gRPC call may be repeated when its member dies, and a stream that the \
+                 member ends first may lose its status; a tcp port avoids both"
+            )
         }));
         caveats
     }

@@ -33,7 +33,10 @@ impl Plan<Box<ConfigureBalancer>, LoadBalancerSpec> for Planner<'_> {
             ("/certificates", request.certificates.as_ref().map_or(0, Vec::len), 20),
         ] {
             if count > max {
-                return Err(invalid(pointer, format!("must have at most {max} items; got {count}")));
+                return Err(invalid(
+                    pointer,
+                    message!("route.too-many-items", "must have at most {max} items; got {count}"),
+                ));
             }
         }
         self.authorise(urn, VerbSet::PUT, if request.create { "create" } else { "change" })?;
@@ -47,7 +50,10 @@ impl Plan<Box<ConfigureBalancer>, LoadBalancerSpec> for Planner<'_> {
             return Err(Refusal::not_found(urn));
         };
         if request.network.as_ref().is_some_and(|name| name != network.name()) {
-            return Err(invalid("/network", "cannot be changed; create another load balancer instead"));
+            return Err(invalid(
+                "/network",
+                message!("balancer.network-fixed", "cannot be changed; create another load balancer instead"),
+            ));
         }
         self.edit_balancer(urn, &network, &mut spec, request)?;
         self.update(urn, |put| put.spec = Spec::from(spec))?;
@@ -80,7 +86,10 @@ impl Planner<'_> {
         self.existing(&workspace_of(urn))?;
         self.check_free(urn)?;
         if request.add_ports.is_empty() {
-            return Err(invalid("/addPorts", "must have at least one port for a new load balancer"));
+            return Err(invalid(
+                "/addPorts",
+                message!("balancer.needs-port", "must have at least one port for a new load balancer"),
+            ));
         }
         let subnet = match request.add_members.first().filter(|_| request.network.is_none()) {
             Some(member) => {
@@ -161,7 +170,7 @@ impl Planner<'_> {
             (None, Some(nic)) => Ok(vec![nic.urn.clone()]),
             (None, None) => Err(Refusal::new(
                 RefusalClass::NotFound,
-                format!("{urn} does not exist, nor does a NIC of that name"),
+                message!("balancer.member-not-found", "{urn} does not exist, nor does a NIC of that name"),
             )
             .with_code(ErrorCode::NotFound, [urn.clone()])),
         }
@@ -182,7 +191,8 @@ impl Planner<'_> {
         }
         for name in &request.remove_members {
             if members.iter().any(|member| member.by_label && member.instance.as_ref() == Some(name)) {
-                self.warn(format!(
+                self.warn(message!(
+                    "balancer.stays-by-label",
                     "{name} stays a member, because it has the member labels; remove them from the instance"
                 ));
             }
@@ -197,7 +207,8 @@ impl Planner<'_> {
         let networks: BTreeSet<Urn> = state.linked(instance, Kind::Nic).filter_map(network_of).collect();
         for balancer in networks.iter().flat_map(|network| state.balancers_in(network)) {
             if backends(balancer.spec).any(|backend| balancer.selects(backend, instance)) {
-                self.warn(format!(
+                self.warn(message!(
+                    "balancer.restored-member",
                     "{} has the member labels of load balancer {}, and gets its connections once started; remove the labels to keep it out",
                     urn.name(),
                     balancer.object.urn.name()

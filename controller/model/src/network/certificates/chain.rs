@@ -8,6 +8,7 @@ use x509_parser::pem::Pem;
 use x509_parser::public_key::PublicKey;
 
 use super::facts::{CertificateFacts, normalise_pem};
+use crate::core::message::Message;
 
 /// The amount by which the issuer's clock may be ahead.
 const CLOCK_SKEW_MS: i64 = 300_000;
@@ -16,46 +17,58 @@ const CLOCK_SKEW_MS: i64 = 300_000;
 const WEAK_SIGNATURES: [&str; 3] = ["1.2.840.113549.1.1.4", "1.2.840.113549.1.1.5", "1.2.840.10045.4.1"];
 
 /// The fault of a chain whose other certificates have nothing to do with the server's.
-pub const WRONG_INTERMEDIATE: &str =
-    "has intermediate certificates, but not the one that signed it; use the chain that was issued with it";
+pub const WRONG_INTERMEDIATE: Message = message!(
+    "certificate.intermediate-wrong",
+    "has intermediate certificates, but not the one that signed it; use the chain that was issued with it"
+);
 
 /// Checks that a new chain begins with a certificate that is valid at `now`, and that TLS libraries accept all its certificates.
 /// `previous` is the chain that it replaces, whose intermediate certificates it may need.
 ///
 /// # Errors
 /// The reason, which completes a sentence about the field.
-pub fn check_certificate(chain: &str, previous: Option<&str>, now: Timestamp) -> Result<(), &'static str> {
-    let facts = CertificateFacts::read(chain)
-        .ok_or("is not a certificate in PEM format, which begins with -----BEGIN CERTIFICATE-----")?;
+pub fn check_certificate(chain: &str, previous: Option<&str>, now: Timestamp) -> Result<(), Message> {
+    let facts = CertificateFacts::read(chain).ok_or(message!(
+        "certificate.not-pem",
+        "is not a certificate in PEM format, which begins with -----BEGIN CERTIFICATE-----"
+    ))?;
     if facts.expires_at < now {
-        return Err("has expired; renew it first");
+        return Err(message!("certificate.expired", "has expired; renew it first"));
     }
     if facts.valid_from.unix_ms() > now.unix_ms() + CLOCK_SKEW_MS {
-        return Err("is not valid yet; upload it once its validity has begun");
+        return Err(message!(
+            "certificate.not-yet-valid",
+            "is not valid yet; upload it once its validity has begun"
+        ));
     }
     with_certificates(chain, |all| {
         if !all.first().is_some_and(|own| matches!(own.subject_alternative_name(), Ok(Some(_)))) {
-            return Err(
-                "has no subject alternative name, which clients require; have it issued again with its DNS names",
-            );
+            return Err(message!(
+                "certificate.no-alternative-name",
+                "has no subject alternative name, which clients require; have it issued again with its DNS names"
+            ));
         }
         all.iter().try_for_each(check_strength)
     })?;
     if previous.is_some_and(|previous| is_cut_short(chain, previous)) {
-        return Err(
-            "lacks the intermediate certificate that the current one has; upload the full chain, often called fullchain.pem",
-        );
+        return Err(message!(
+            "certificate.intermediate-dropped",
+            "lacks the intermediate certificate that the current one has; upload the full chain, often called fullchain.pem"
+        ));
     }
     check_path(chain, now)
 }
 
 /// Refuses what Debian's OpenSSL would not load.
-fn check_strength(certificate: &X509Certificate<'_>) -> Result<(), &'static str> {
+fn check_strength(certificate: &X509Certificate<'_>) -> Result<(), Message> {
     // Nobody verifies the signature of a root.
     if !is_root(certificate)
         && WEAK_SIGNATURES.contains(&certificate.signature_algorithm.algorithm.to_id_string().as_str())
     {
-        return Err("has a certificate that is signed with SHA-1 or MD5; have it issued again with SHA-256");
+        return Err(message!(
+            "certificate.weak-signature",
+            "has a certificate that is signed with SHA-1 or MD5; have it issued again with SHA-256"
+        ));
     }
     let is_short = match certificate.public_key().parsed() {
         Ok(PublicKey::RSA(key)) => key.modulus.len() < 256,
@@ -63,9 +76,10 @@ fn check_strength(certificate: &X509Certificate<'_>) -> Result<(), &'static str>
         _ => false,
     };
     if is_short {
-        return Err(
-            "has a certificate whose key is too short; use RSA with 2048 bits or more, or ECDSA with 256",
-        );
+        return Err(message!(
+            "certificate.short-key",
+            "has a certificate whose key is too short; use RSA with 2048 bits or more, or ECDSA with 256"
+        ));
     }
     Ok(())
 }
@@ -83,7 +97,7 @@ pub fn is_root(certificate: &X509Certificate<'_>) -> bool {
 }
 
 /// Checks that a server may use the first certificate, and that the certificates of its issuers are valid at `now`.
-pub(super) fn check_path(chain: &str, now: Timestamp) -> Result<(), &'static str> {
+pub(super) fn check_path(chain: &str, now: Timestamp) -> Result<(), Message> {
     let is_valid = |one: &X509Certificate<'_>| {
         let [start, end] =
             [one.validity().not_before, one.validity().not_after].map(|time| time.timestamp() * 1000);
@@ -94,9 +108,10 @@ pub(super) fn check_path(chain: &str, now: Timestamp) -> Result<(), &'static str
         for (depth, _) in (0..).zip(all) {
             if matches!(current.extended_key_usage(), Ok(Some(usage)) if !(usage.value.server_auth || depth > 0 && usage.value.any))
             {
-                return Err(
-                    "may not be used by servers; have it issued again with the extended key usage serverAuth",
-                );
+                return Err(message!(
+                    "certificate.not-for-servers",
+                    "may not be used by servers; have it issued again with the extended key usage serverAuth"
+                ));
             }
             let issuers = others.iter().filter(|other| other.subject() == current.issuer());
             current = match issuers.max_by_key(|issuer| is_valid(issuer)) {
@@ -107,18 +122,20 @@ pub(super) fn check_path(chain: &str, now: Timestamp) -> Result<(), &'static str
                 _ => break,
             };
             if !is_valid(current) {
-                return Err(
-                    "has a root or intermediate certificate that has expired or is not valid yet; get the current chain from the authority, or remove it if clients do not need it",
-                );
+                return Err(message!(
+                    "certificate.intermediate-expired",
+                    "has a root or intermediate certificate that has expired or is not valid yet; get the current chain from the authority, or remove it if clients do not need it"
+                ));
             }
             // Clients trust a root whatever its extensions say.
             if is_root(current) {
                 break;
             }
             if !may_sign(current, depth) {
-                return Err(
-                    "has an intermediate certificate that may not sign the certificates below it; have the chain issued again",
-                );
+                return Err(message!(
+                    "certificate.intermediate-may-not-sign",
+                    "has an intermediate certificate that may not sign the certificates below it; have the chain issued again"
+                ));
             }
         }
         Ok(())

@@ -7,6 +7,7 @@ use rempart_api::{Kind, Timestamp};
 use uuid::Uuid;
 
 use super::CHALLENGE_PORT;
+use crate::core::message::Message;
 use crate::core::object::{CertificateDetail, Detail, IssuedCertificate, Object, OrderFailure, ProxyState};
 use crate::core::state::State;
 use crate::core::tx::Tx;
@@ -18,7 +19,10 @@ const BACK_OFF_SECONDS: [i64; 10] = [5, 120, 480, 1200, 2400, HOUR, 2 * HOUR, 4 
 const HOUR: i64 = 3600;
 
 /// The failure of every order in a cloud whose operator has chosen no authority.
-pub const NO_AUTHORITY: &str = "This cloud has no certificate authority. Ask the operator to set acme-directory, or upload a certificate.";
+pub const NO_AUTHORITY: Message = message!(
+    "certificate.no-authority",
+    "This cloud has no certificate authority. Ask the operator to set acme-directory, or upload a certificate."
+);
 
 /// The reason why no load balancer can prove a certificate's domains, from the most remote to the nearest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,7 +52,7 @@ impl Object {
 
     fn back_off_seconds(&self, failure: &OrderFailure) -> i64 {
         let seconds = BACK_OFF_SECONDS[(failure.count as usize).min(BACK_OFF_SECONDS.len() - 1)];
-        if seconds <= HOUR || failure.message == NO_AUTHORITY {
+        if seconds <= HOUR || NO_AUTHORITY == failure.message {
             return seconds.min(HOUR);
         }
         // A certificate that is about to expire gets several more attempts first.

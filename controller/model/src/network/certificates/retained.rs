@@ -152,7 +152,8 @@ impl Tx {
         let Some(old) = self.state.get(&balancer.urn).filter(|_| is_known) else { return Ok(()) };
         let retained = self.state.certificates_to_retain(old, balancer);
         if retained.len() > MAX_RETAINED {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "balancer.too-many-retained",
                 "a load balancer keeps at most {MAX_RETAINED} replaced certificates while it awaits others; wait for those, or remove them from its ports"
             )));
         }

@@ -6,6 +6,7 @@ use rempart_api::inference::PrivateKey;
 
 use super::name_set;
 use crate::core::explanation::Explanation;
+use crate::core::message::Message;
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::secret::check_stored;
@@ -17,8 +18,14 @@ use crate::core::tx::{ObjectChange, Tx};
 
 const MAX_DOMAINS: usize = 100;
 
-const NOT_A_NAME: &str = "must be a DNS name such as www.example.eu, without a scheme, port or path";
-const CONTAINS_KEY: &str = "must not contain the private key, because every reader of the workspace sees it; give the key separately";
+const NOT_A_NAME: Message = message!(
+    "certificate.domain-invalid",
+    "must be a DNS name such as www.example.eu, without a scheme, port or path"
+);
+const CONTAINS_KEY: Message = message!(
+    "endpoint.key-in-certificate",
+    "must not contain the private key, because every reader of the workspace sees it; give the key separately"
+);
 
 impl SpecRules for CertificateSpec {
     without!(links, zone, usage);
@@ -27,7 +34,10 @@ impl SpecRules for CertificateSpec {
         check_upload(faults, self.certificate.as_deref(), self.private_key.as_ref());
         let Some(domains) = &self.domains else { return };
         if self.certificate.is_some() {
-            let why = "cannot be combined with an upload; use separate certificates";
+            let why = message!(
+                "certificate.domains-with-upload",
+                "cannot be combined with an upload; use separate certificates"
+            );
             faults.push(FieldError::new("/spec/domains", why));
         }
         check_domains(faults, domains);
@@ -36,11 +46,17 @@ impl SpecRules for CertificateSpec {
     fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
         // Either removal would discard a key that load balancers still serve.
         if old.domains.is_some() && self.domains.is_none() {
-            let why = "is required, because this certificate is automatic; upload yours under another name";
+            let why = message!(
+                "certificate.stays-automatic",
+                "is required, because this certificate is automatic; upload yours under another name"
+            );
             faults.push(FieldError::new("/spec/domains", why));
         }
         if old.certificate.is_some() && self.certificate.is_none() {
-            let why = "is required, because this certificate was uploaded; request an automatic one under another name";
+            let why = message!(
+                "certificate.stays-uploaded",
+                "is required, because this certificate was uploaded; request an automatic one under another name"
+            );
             faults.push(FieldError::new("/spec/certificate", why));
         }
     }
@@ -57,7 +73,10 @@ impl SpecRules for CertificateSpec {
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
         // Views never show the key, so an update may omit it.
         if self.certificate.is_some() && self.private_key.is_none() {
-            let missing = FieldError::new("/spec/privateKey", "is required with the first certificate");
+            let missing = FieldError::new(
+                "/spec/privateKey",
+                message!("certificate.key-required", "is required with the first certificate"),
+            );
             let mut spec = self.clone();
             spec.private_key = Some(
                 put.old
@@ -111,25 +130,26 @@ pub(crate) fn check_upload(faults: &mut Vec<FieldError>, chain: Option<&str>, ke
     let why = match chain {
         Some(chain) if chain.contains("PRIVATE KEY") => CONTAINS_KEY,
         Some(chain) => return check_text(faults, "/spec/certificate", chain, 32_768),
-        None if key.is_some() => "is required with a private key",
+        None if key.is_some() => message!("endpoint.key-needs-certificate", "is required with a private key"),
         None => return,
     };
     faults.push(FieldError::new("/spec/certificate", why));
 }
 
 /// Accepts a fully qualified host name in any case, with or without a final dot.
-fn check_domain(domain: &str) -> Result<(), &'static str> {
+fn check_domain(domain: &str) -> Result<(), Message> {
     if domain.strip_suffix('.').unwrap_or(domain).starts_with("*.") {
-        return Err(
-            "must not be a wildcard, which HTTP cannot validate; list each name, or upload a certificate",
-        );
+        return Err(message!(
+            "certificate.domain-wildcard",
+            "must not be a wildcard, which HTTP cannot validate; list each name, or upload a certificate"
+        ));
     }
     check_host_name(domain)?;
     if domain.trim_end_matches('.').contains('.') { Ok(()) } else { Err(NOT_A_NAME) }
 }
 
 /// Like [`check_domain`], but also accepts a single label.
-pub(crate) fn check_host_name(domain: &str) -> Result<(), &'static str> {
+pub(crate) fn check_host_name(domain: &str) -> Result<(), Message> {
     let name = domain.strip_suffix('.').unwrap_or(domain);
     let is_label = |label: &str| {
         (1..=63).contains(&label.len())
@@ -137,7 +157,10 @@ pub(crate) fn check_host_name(domain: &str) -> Result<(), &'static str> {
             && label.trim_matches('-') == label
     };
     if !name.is_ascii() {
-        Err("must be in ASCII; write an international name in Punycode, which begins with xn--")
+        Err(message!(
+            "certificate.domain-not-ascii",
+            "must be in ASCII; write an international name in Punycode, which begins with xn--"
+        ))
     } else if name.len() > 253 || !name.split('.').all(is_label) || name.parse::<std::net::IpAddr>().is_ok() {
         Err(NOT_A_NAME)
     } else {

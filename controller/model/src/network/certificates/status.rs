@@ -8,6 +8,7 @@ use super::facts::CertificateFacts;
 use super::orders::OrderObstacle;
 use super::{CHALLENGE_PORT, chain};
 use crate::core::explanation::Explanation;
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::spec::StatusFields;
 use crate::core::state::State;
@@ -77,11 +78,11 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
     };
     // The message of an automatic certificate keeps the cause, which is what the tenant has to remove.
     let has_expired = object.certificate_expiry().is_some_and(|end| end < state.core.clock);
-    Some(Explanation::new(if has_expired { "CertificateExpired" } else { reason }, message.clone(), message))
+    Some(Explanation::shared(if has_expired { "CertificateExpired" } else { reason }, message))
 }
 
 /// Describes a fault that the tenant has to repair, or else clients reject the certificate now or later.
-pub(crate) fn defect(state: &State, certificate: &Object) -> Option<String> {
+pub(crate) fn defect(state: &State, certificate: &Object) -> Option<Message> {
     let reasons = [
         "CertificateBlocked",
         "CertificateChainIncomplete",
@@ -92,27 +93,37 @@ pub(crate) fn defect(state: &State, certificate: &Object) -> Option<String> {
     explain(state, certificate).filter(|why| reasons.contains(&why.reason.as_str())).map(|why| why.tenant)
 }
 
-fn explain_upload(state: &State, certificate: &Object) -> Option<(&'static str, String)> {
+fn explain_upload(state: &State, certificate: &Object) -> Option<(&'static str, Message)> {
     let (name, now) = (certificate.urn.name(), state.core.clock);
     let text = certificate.served_certificate().map(|served| served.chain).unwrap_or_default();
     // Release 0.4.0 accepted such chains, and an intermediate certificate can expire after the upload.
     if let Err(why) = chain::check_path(&text, now) {
         return Some((
             "CertificateInvalid",
-            format!("Clients may reject certificate {name}, because it {why}."),
+            message!(
+                "certificate.may-be-rejected",
+                "Clients may reject certificate {name}, because it {why}."
+            ),
         ));
     }
     Some(match certificate.certificate_expiry().map(|end| end.unix_ms() - state.core.clock.unix_ms()) {
-        None => {
-            ("AwaitingCertificate", format!("Certificate {name} is empty. Upload it with its private key."))
-        }
+        None => (
+            "AwaitingCertificate",
+            message!("certificate.empty", "Certificate {name} is empty. Upload it with its private key."),
+        ),
         Some(..0) => (
             "CertificateExpired",
-            format!("Certificate {name} has expired, so clients refuse to connect. Upload a renewed one."),
+            message!(
+                "certificate.has-expired",
+                "Certificate {name} has expired, so clients refuse to connect. Upload a renewed one."
+            ),
         ),
         Some(0..WARNING_PERIOD_MS) => (
             "CertificateExpiring",
-            format!("Certificate {name} expires within 14 days. Upload a renewed one."),
+            message!(
+                "certificate.expiring",
+                "Certificate {name} expires within 14 days. Upload a renewed one."
+            ),
         ),
         Some(_)
             if chain::check_path(&text, Timestamp::from_unix_ms(now.unix_ms() + WARNING_PERIOD_MS))
@@ -120,14 +131,16 @@ fn explain_upload(state: &State, certificate: &Object) -> Option<(&'static str, 
         {
             (
                 "CertificateExpiring",
-                format!(
+                message!(
+                    "certificate.intermediate-expiring",
                     "An intermediate certificate of {name} expires within 14 days. Upload the current chain."
                 ),
             )
         }
         Some(_) if chain::lacks_issuer(&text) => (
             "CertificateChainIncomplete",
-            format!(
+            message!(
+                "certificate.chain-incomplete",
                 "Certificate {name} has no intermediate certificate, so only clients that trust its issuer directly accept it. Upload the full chain; for a private authority, include its root."
             ),
         ),
@@ -135,22 +148,25 @@ fn explain_upload(state: &State, certificate: &Object) -> Option<(&'static str, 
     })
 }
 
-fn explain_order(state: &State, certificate: &Object) -> Option<(&'static str, String)> {
+fn explain_order(state: &State, certificate: &Object) -> Option<(&'static str, Message)> {
     let (name, detail) = (certificate.urn.name(), certificate.certificate_detail());
     let current = certificate.current_certificate().filter(|issued| issued.renew_at > state.core.clock);
     // An earlier failure was about other domains, or a PUT has asked for another attempt.
     let failure = detail
         .and_then(|detail| detail.failure.as_ref())
         .filter(|failure| failure.count > 0 || failure.not_before > Some(state.core.clock));
-    let blocked = |message: String| Some(("CertificateBlocked", message));
+    let blocked = |message: Message| Some(("CertificateBlocked", message));
     match (state.order_obstacle(certificate), failure) {
-        (Some(OrderObstacle::Unused), _) => blocked(format!(
+        (Some(OrderObstacle::Unused), _) => blocked(message!(
+            "certificate.unused",
             "Certificate {name} is ordered and renewed only while it is in use. Add it to a public load balancer."
         )),
-        (Some(OrderObstacle::NotPublic), _) => blocked(format!(
+        (Some(OrderObstacle::NotPublic), _) => blocked(message!(
+            "certificate.not-public",
             "Certificate {name} cannot be ordered or renewed, because its load balancer has no public IP. Make the load balancer public."
         )),
-        (Some(OrderObstacle::NoHttpPort), _) => blocked(format!(
+        (Some(OrderObstacle::NoHttpPort), _) => blocked(message!(
+            "certificate.no-http-port",
             "Certificate {name} cannot be ordered or renewed, because its load balancer does not serve HTTP on port 80. Add that port."
         )),
         // Orders are still placed, because a private authority may be among the admitted clients.
@@ -162,18 +178,19 @@ fn explain_order(state: &State, certificate: &Object) -> Option<(&'static str, S
         {
             Some((
                 "ChallengePortClosed",
-                format!(
+                message!(
+                    "certificate.challenge-port-closed",
                     "Certificate {name} cannot be ordered or renewed at a public authority, because the security groups of its load balancer restrict port 80. Admit every client to that port."
-                ) + &failure.map(|failure| format!(" {}", failure.message)).unwrap_or_default(),
+                ).followed_by(failure.map_or("", |failure| &failure.message)),
             ))
         }
         (_, Some(failure)) => Some((
             "CertificateOrderFailed",
-            format!("The order of certificate {name} has failed, and will be repeated. {}", failure.message),
+            message!("certificate.order-failed", "The order of certificate {name} has failed, and will be repeated. {}", failure.message),
         )),
         _ => current
             .is_none()
-            .then(|| ("OrderingCertificate", format!("Certificate {name} is being ordered."))),
+            .then(|| ("OrderingCertificate", message!("certificate.ordering", "Certificate {name} is being ordered."))),
     }
 }
 

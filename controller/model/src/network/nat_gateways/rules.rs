@@ -91,7 +91,8 @@ impl Tx {
         match self.state.referrers(&nic.urn).find(|user| user.urn.kind() == Kind::NatGateway) {
             Some(gateway) if self.state.public_addresses(nic).next().is_some() => Err(Refusal::conflict_at(
                 "/spec/publicIpRefs",
-                format!(
+                message!(
+                    "nat.nic-stays-private",
                     "the NIC of NAT gateway {} cannot have a public IP; change the gateway's publicIpRef instead",
                     gateway.urn.name()
                 ),
@@ -106,10 +107,13 @@ fn check_nic(state: &State, gateway: &Object) -> Result<(), Refusal> {
     let Some(nic) = state.linked(gateway, Kind::Nic).next() else { return Ok(()) };
     let why = match state.zone_of(nic).zip(gateway.spec.zone()) {
         Some((zone, own)) if zone != own => {
-            format!("the NIC's subnet is in zone {zone:?}, but the NAT gateway is in zone {own:?}")
+            message!(
+                "nat.zone-mismatch",
+                "the NIC's subnet is in zone {zone:?}, but the NAT gateway is in zone {own:?}"
+            )
         }
         _ if state.public_addresses(nic).next().is_some() => {
-            format!("NIC {} has a public IP; detach it first", nic.urn.name())
+            message!("nat.nic-is-public", "NIC {} has a public IP; detach it first", nic.urn.name())
         }
         _ => return Ok(()),
     };

@@ -7,6 +7,7 @@ use rempart_api::{Kind, Urn};
 
 use super::NatGateway;
 use crate::core::explanation::Explanation;
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::state::State;
 use crate::network::desired::collection_in;
@@ -48,24 +49,45 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
     let rules =
         || gateway.groups.iter().filter_map(|group| state.get(group)).flat_map(|group| state.rules_of(group));
     let has_rule = |direction: Direction| rules().any(|(_, rule)| rule.direction == direction);
+    let is_closed =
+        || !gateway.groups.is_empty() && ![Direction::Ingress, Direction::Egress].into_iter().all(has_rule);
     let (reason, message, advice) = match gateway.host {
         None => (
             "AwaitingHost",
-            "The NAT gateway has no host yet. Contact your operator if this persists.",
-            " It needs a ready host with a current agent, and with provider-interface or routed-blocks for its address.".to_owned(),
+            message!(
+                "nat.no-host",
+                "The NAT gateway has no host yet. Contact your operator if this persists."
+            ),
+            message!(
+                "nat.no-host-fix",
+                " It needs a ready host with a current agent, and with provider-interface or routed-blocks for its address."
+            ),
         ),
         Some(host) if !state.is_gateway_up(object) => (
             "HostUnreachable",
-            "The host of the NAT gateway is not reporting, and no other can take over yet. Contact your operator if this persists.",
-            format!(" It is on {host}."),
+            message!(
+                "nat.host-unreachable",
+                "The host of the NAT gateway is not reporting, and no other can take over yet. Contact your operator if this persists."
+            ),
+            message!("nat.host", " It is on {host}."),
         ),
         Some(_) if state.subnets_behind(&gateway).is_empty() => (
             "NoRoutes",
-            "No subnet uses the NAT gateway. Add a route to it, in the IP version of its public IP.",
-            String::new(),
+            message!(
+                "nat.no-routes",
+                "No subnet uses the NAT gateway. Add a route to it, in the IP version of its public IP."
+            ),
+            Message::default(),
         ),
-Some(_) if !gateway.groups.is_empty() && ![Direction::Ingress, Direction::Egress].into_iter().all(has_rule) => ("GatewayClosed", "The security groups of the NAT gateway let nothing pass. They need an inbound rule for the instances, and an outbound rule for the destinations.", String::new()),
+        Some(_) if is_closed() => (
+            "GatewayClosed",
+            message!(
+                "nat.closed",
+                "The security groups of the NAT gateway let nothing pass. They need an inbound rule for the instances, and an outbound rule for the destinations."
+            ),
+            Message::default(),
+        ),
         Some(_) => return None,
     };
-    Some(Explanation::new(reason, message, format!("{message}{advice}")))
+    Some(Explanation::new(reason, &message, message!(_, "{message}{advice}")))
 }

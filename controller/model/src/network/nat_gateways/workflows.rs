@@ -80,7 +80,8 @@ impl Plan<Delete, NatGatewaySpec> for Planner<'_> {
             .map(|subnet| subnet.name().to_owned())
             .collect();
         if !left.is_empty() {
-            self.warn(format!(
+            self.warn(message!(
+                "nat.routes-left",
                 "these subnets keep routes to the deleted NAT gateway, which drop their packets: {}; replace or remove those routes",
                 list_names(left.into_iter())
             ));
@@ -105,9 +106,10 @@ impl Planner<'_> {
         let subnet = |name: Option<&str>| self.part_of(network, Kind::Subnet, "/subnets", name);
         match &request.subnets {
             None => Ok(vec![subnet(None)?]),
-            Some(names) if names.len() > MAX_ITEMS => {
-                Err(invalid("/subnets", format!("must have at most {MAX_ITEMS} items; got {}", names.len())))
-            }
+            Some(names) if names.len() > MAX_ITEMS => Err(invalid(
+                "/subnets",
+                message!("route.too-many-items", "must have at most {MAX_ITEMS} items; got {}", names.len()),
+            )),
             Some(names) => names.iter().map(|name| subnet(Some(name))).collect(),
         }
     }
@@ -128,7 +130,8 @@ impl Planner<'_> {
             let names = list_names(sharing.map(|subnet| subnet.urn.name().to_owned()));
             return Err(invalid(
                 "/subnets",
-                format!(
+                message!(
+                    "nat.shared-table",
                     "the same route table also serves {names}; choose all of its subnets, or use separate route tables"
                 ),
             ));
@@ -137,10 +140,14 @@ impl Planner<'_> {
             .iter()
             .try_for_each(|table| self.take_default_route(table, urn, number_of(gateway.public_address).0))?;
         if !tables.is_empty() && !state.can_hand_over_gateway(&object) {
-            self.warn("no host can serve the NAT gateway at present, so its subnets have no internet access; contact your operator".to_owned());
+            self.warn(message!(
+                "nat.cannot-be-served",
+                "no host can serve the NAT gateway at present, so its subnets have no internet access; contact your operator"
+            ));
         }
         match self.closed_since(&gateway.network, &state.reachable_public_nics(&gateway.network)) {
-            Some(nics) => Err(Refusal::conflict(format!(
+            Some(nics) => Err(Refusal::conflict(message!(
+                "nat.closes-public-ips",
                 "without a route to an internet gateway, the public IPs of these NICs would be unreachable: {nics}; detach them, or choose another subnet"
             ))),
             None => Ok(()),
@@ -183,7 +190,8 @@ impl Planner<'_> {
                 None
             }
             _ => {
-                return Err(Refusal::conflict(format!(
+                return Err(Refusal::conflict(message!(
+                    "nat.default-route-taken",
                     "route table {} already routes {default} to {}; remove that route, or create the NAT gateway without routes",
                     table.name(),
                     old.target_ref.resource

@@ -21,7 +21,8 @@ impl Tx {
     ) -> Result<IpAddr, Refusal> {
         let hosts = self.state.hosts_for_address(public_ip);
         self.free_address_on(&hosts, version, public_ip.urn.tenant()).ok_or_else(|| {
-            let why = format!(
+            let why = message!(
+                "address.none-routed",
                 "no free public {version} address is routed to a host; release one, or ask the operator to check the \
                  address pools and routed blocks"
             );
@@ -81,10 +82,12 @@ impl Tx {
                 return Err(Refusal::conflict(
                     match self.free_address_on(&[&placement.host], number_of(address).0, object.urn.tenant())
                     {
-                        Some(free) => format!(
+                        Some(free) => message!(
+                            "address.other-host",
                             "{address} is not routed to the host of instance {name}; create a public IP with the address {free} instead"
                         ),
-                        None => format!(
+                        None => message!(
+                            "address.other-host-only",
                             "{address} is not routed to the host of instance {name}; ask the operator to migrate the instance"
                         ),
                     },

@@ -11,6 +11,7 @@ use rempart_api::{Kind, Urn};
 
 use super::{routes_of, target_of};
 use crate::core::cidr_block::{CidrBlock, number_of};
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::spec::ReferenceTarget;
 use crate::core::state::State;
@@ -23,7 +24,7 @@ pub(in crate::network) enum NextHop<'a> {
     Instance(&'a PlacedNic<'a>),
     NatGateway(&'a NatGateway<'a>),
     /// The packets are dropped, for this reason.
-    Unreachable(String),
+    Unreachable(Message),
 }
 
 /// The possible routers of a network.
@@ -99,22 +100,30 @@ impl<'a> Routers<'a> {
                     .map(NextHop::Instance)
                     .or_else(|| Some(self.through(gateway()?, destination)));
                 found.unwrap_or_else(|| {
-                    NextHop::Unreachable(format!("no instance or NAT gateway has the address {address}"))
+                    NextHop::Unreachable(message!(
+                        "route.address-unused",
+                        "no instance or NAT gateway has the address {address}"
+                    ))
                 })
             }
             target => {
                 let urn = state.resolve(&route.target_ref, target.kind()?, table).ok()?;
                 match (urn.kind(), state.get(&urn)) {
                     (Kind::InternetGateway, gateway) => gateway.map(|_| NextHop::InternetGateway)?,
-                    (kind, None) => {
-                        NextHop::Unreachable(format!("{} {} does not exist", kind.noun(), urn.name()))
-                    }
+                    (kind, None) => NextHop::Unreachable(message!(
+                        "route.target-missing",
+                        "{} {} does not exist",
+                        kind.noun(),
+                        urn.name()
+                    )),
                     (Kind::Instance, Some(instance)) => self.through_instance(instance),
                     _ => match self.gateways.iter().find(|gateway| gateway.object.urn == urn) {
                         Some(gateway) => self.through(gateway, destination),
-                        None => {
-                            NextHop::Unreachable(format!("NAT gateway {} is in another network", urn.name()))
-                        }
+                        None => NextHop::Unreachable(message!(
+                            "route.nat-elsewhere",
+                            "NAT gateway {} is in another network",
+                            urn.name()
+                        )),
                     },
                 }
             }
@@ -126,19 +135,26 @@ impl<'a> Routers<'a> {
         let name = instance.urn.name();
         match self.state.targets(instance, Kind::Nic).find_map(|nic| self.nics.get(&nic).copied()) {
             Some(placed) => NextHop::Instance(placed),
-            None if instance.placement().is_none() => {
-                NextHop::Unreachable(format!("instance {name} has not been placed on a host yet"))
-            }
-            None => NextHop::Unreachable(format!("instance {name} has no NIC in this network")),
+            None if instance.placement().is_none() => NextHop::Unreachable(message!(
+                "route.instance-unplaced",
+                "instance {name} has not been placed on a host yet"
+            )),
+            None => NextHop::Unreachable(message!(
+                "route.instance-elsewhere",
+                "instance {name} has no NIC in this network"
+            )),
         }
     }
 
     fn through<'b>(&self, gateway: &'b NatGateway<'b>, destination: CidrBlock) -> NextHop<'b> {
         let (name, version) = (gateway.object.urn.name(), number_of(gateway.public_address).0);
         if version != destination.version {
-            NextHop::Unreachable(format!("NAT gateway {name} serves only {version}"))
+            NextHop::Unreachable(message!("route.nat-version", "NAT gateway {name} serves only {version}"))
         } else if self.blocks.iter().any(|block| block.contains(&destination)) {
-            NextHop::Unreachable(format!("NAT gateway {name} serves only destinations outside the network"))
+            NextHop::Unreachable(message!(
+                "route.nat-internal",
+                "NAT gateway {name} serves only destinations outside the network"
+            ))
         } else {
             NextHop::NatGateway(gateway)
         }

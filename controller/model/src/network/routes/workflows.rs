@@ -8,6 +8,7 @@ use rempart_api::workflow::EditRoutes;
 use rempart_api::{Kind, Reference, Urn};
 
 use crate::core::cidr_block::{CidrBlock, parse_address};
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::planner::lookup::{inside, invalid, named, reference_to};
 use crate::core::planner::{Plan, Planner};
@@ -35,7 +36,10 @@ impl Plan<EditRoutes, NetworkSpec> for Planner<'_> {
     fn plan(&mut self, network: &Urn, request: &EditRoutes) -> Result<(), Refusal> {
         for (pointer, count) in [("/add", request.add.len()), ("/remove", request.remove.len())] {
             if count > MAX_ITEMS {
-                return Err(invalid(pointer, format!("must have at most {MAX_ITEMS} items; got {count}")));
+                return Err(invalid(
+                    pointer,
+                    message!("route.too-many-items", "must have at most {MAX_ITEMS} items; got {count}"),
+                ));
             }
         }
         self.read(network)?;
@@ -45,7 +49,12 @@ impl Plan<EditRoutes, NetworkSpec> for Planner<'_> {
         for (position, text) in request.remove.iter().enumerate() {
             let pointer = format!("/remove/{position}");
             let destination = parse_destination(&pointer, text)?;
-            let missing = || invalid(&pointer, format!("route table {name} has no route to {destination}"));
+            let missing = || {
+                invalid(
+                    &pointer,
+                    message!("route.not-found", "route table {name} has no route to {destination}"),
+                )
+            };
             routes.remove(position_of(&routes, destination).ok_or_else(missing)?);
         }
         let kept = routes.len();
@@ -58,7 +67,8 @@ impl Plan<EditRoutes, NetworkSpec> for Planner<'_> {
                 None => routes.push(route),
                 Some(old) if key(old) == key(&route) => {}
                 Some(old) => {
-                    return Err(Refusal::conflict(format!(
+                    return Err(Refusal::conflict(message!(
+                        "route.destination-taken",
                         "route table {name} already routes {destination} to {}; replace that route instead",
                         old.target_ref.resource
                     )));
@@ -66,7 +76,8 @@ impl Plan<EditRoutes, NetworkSpec> for Planner<'_> {
             }
         }
         if routes.is_empty() {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "route.last",
                 "route table {name} must keep at least one route; add another one first"
             )));
         }
@@ -80,14 +91,16 @@ impl Plan<EditRoutes, NetworkSpec> for Planner<'_> {
             added.iter().zip(self.state().route_problems(&*self.existing(&table.urn)?, &added))
         {
             if let Some(why) = problem {
-                self.warn(format!(
+                self.warn(message!(
+                    "route.will-drop",
                     "the route to {} drops its packets, because {why}",
                     route.destination_cidr_block
                 ));
             }
         }
         if let Some(nics) = self.closed_since(network, &was_open) {
-            self.warn(format!(
+            self.warn(message!(
+                "route.closes-public-ips",
                 "the public IPs of these NICs are no longer reachable from the whole internet: {nics}"
             ));
         }
@@ -112,14 +125,20 @@ impl Planner<'_> {
         let (all, noun): (Vec<&Arc<Object>>, _) = (self.state().collection(&first).collect(), kind.noun());
         match all.as_slice() {
             [only] => self.read(&only.urn),
-            [] => {
-                Err(Refusal::conflict(format!("network {} has no {noun}; create one first", network.name())))
-            }
+            [] => Err(Refusal::conflict(message!(
+                "route.part-missing",
+                "network {} has no {noun}; create one first",
+                network.name()
+            ))),
             _ => {
                 let names = list_names(all.iter().map(|part| part.urn.name().to_owned()));
                 Err(invalid(
                     pointer,
-                    format!("network {} has more than one {noun}; choose among {names}", network.name()),
+                    message!(
+                        "route.part-ambiguous",
+                        "network {} has more than one {noun}; choose among {names}",
+                        network.name()
+                    ),
                 ))
             }
         }
@@ -146,15 +165,24 @@ impl Planner<'_> {
             .collect();
         if found.len() > 1 {
             let forms = list_names(found.iter().map(|reference| reference.resource.to_string()));
-            return Err(invalid(pointer, format!("several targets are called {via}; choose among {forms}")));
+            return Err(invalid(
+                pointer,
+                message!("route.target-ambiguous", "several targets are called {via}; choose among {forms}"),
+            ));
         }
         found.pop().ok_or_else(|| {
-            invalid(pointer, format!("no instance, NAT gateway or internet gateway is called {via}"))
+            invalid(
+                pointer,
+                message!(
+                    "route.target-unknown",
+                    "no instance, NAT gateway or internet gateway is called {via}"
+                ),
+            )
         })
     }
 
     /// Lists the NICs that have lost a public address since `before`, if any.
-    pub(in crate::network) fn closed_since(&self, network: &Urn, before: &PublicNics) -> Option<String> {
+    pub(in crate::network) fn closed_since(&self, network: &Urn, before: &PublicNics) -> Option<Message> {
         let closed: BTreeSet<String> = before
             .difference(&self.state().reachable_public_nics(network))
             .map(|(nic, _)| nic.name().to_owned())

@@ -8,6 +8,7 @@ use rempart_api::network::Direction;
 
 use super::Tracer;
 use super::filter::Traffic;
+use crate::core::message::Message;
 use crate::core::state::State;
 use crate::network::balancers::backends::{Backend, backends};
 use crate::network::balancers::desired::protocol_numbers;
@@ -53,7 +54,9 @@ impl State {
         let (Balancer { groups, network, .. }, mut tracer) =
             (balancer, self.tracer(backend, port(backend.frontend.port)));
         if !groups.is_empty()
-            && tracer.filter_by_groups("", groups, network, nics, Direction::Ingress, client).is_err()
+            && tracer
+                .filter_by_groups(&Message::default(), groups, network, nics, Direction::Ingress, client)
+                .is_err()
         {
             return false;
         }

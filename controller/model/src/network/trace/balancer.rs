@@ -9,6 +9,7 @@ use rempart_api::trace::{Connection, Trace};
 use super::{TraceResult, Tracer, blocked};
 use crate::core::agents::AgentFeature;
 use crate::core::cidr_block::{number_of, parse_address};
+use crate::core::message::Message;
 use crate::core::object::{Detail, Object, ProxyState};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::state::State;
@@ -45,7 +46,12 @@ pub fn trace_to_balancer(state: &State, object: &Object, connection: &Connection
         (_, _, Some(public)) => path.enter_balancer(&balancer, nic, &nics, [source, public]),
         _ => Err(blocked(
             Some(&object.urn),
-            format!("{} has no public {} address", object.urn.name(), number_of(source).0),
+            message!(
+                "trace.no-public-address",
+                "{} has no public {} address",
+                object.urn.name(),
+                number_of(source).0
+            ),
         )),
     }))
 }
@@ -58,7 +64,11 @@ impl Tracer<'_> {
         let is_usable = |address: &&IpAddr| own.clone().any(|nic| nic.source_for(**address).is_some());
         let Some(address) = balancer.addresses.iter().find(is_usable) else {
             let (name, balancer) = (instance.urn.name(), &balancer.object.urn);
-            let why = format!("{name} has no address in the network of load balancer {}", balancer.name());
+            let why = message!(
+                "balancer.trace-outside",
+                "{name} has no address in the network of load balancer {}",
+                balancer.name()
+            );
             return Err(blocked(Some(balancer), why));
         };
         self.send(instance, *address, Some(&balancer.network))
@@ -73,18 +83,24 @@ impl Tracer<'_> {
         [source, public]: [IpAddr; 2],
     ) -> TraceResult {
         let urn = &balancer.object.urn;
-        let name = format!("load balancer {}", urn.name());
-        self.pass(Some(urn), format!("{name} has the public IP {public}"));
+        let name = message!("balancer.trace-name", "load balancer {}", urn.name());
+        self.pass(Some(urn), message!("trace.public-address", "{name} has the public IP {public}"));
         let pair = balancer.public_addresses.iter().find(|(own, _)| *own == public);
         let (Some((_, private)), Detail::Nic(detail)) = (pair, &nic.detail) else {
-            let why =
-                format!("the NIC has no private {} address for {public} to map to", number_of(public).0);
+            let why = message!(
+                "trace.private-address-missing",
+                "the NIC has no private {} address for {public} to map to",
+                number_of(public).0
+            );
             return Err(blocked(Some(&nic.urn), why));
         };
         let Some(holder) = balancer.object.service_hosts().first() else {
             return Err(blocked(
                 Some(urn),
-                format!("no host can receive the traffic of {public}; contact your operator"),
+                message!(
+                    "balancer.trace-no-host",
+                    "no host can receive the traffic of {public}; contact your operator"
+                ),
             ));
         };
         self.admit_external(&detail.subnet, &balancer.network, holder, [source, public])?;
@@ -92,16 +108,23 @@ impl Tracer<'_> {
     }
 
     /// Checks that a proxy runs, and that it has a certificate if the port needs one.
-    fn enter_proxy(&self, balancer: &Balancer<'_>, frontend: &Frontend, name: &str) -> TraceResult {
+    fn enter_proxy(&self, balancer: &Balancer<'_>, frontend: &Frontend, name: &Message) -> TraceResult {
         let object = balancer.object;
         let serves = |host: &String| object.proxy_on(host).is_some_and(|proxy| proxy != ProxyState::Failed);
         if !object.service_hosts().iter().any(serves) {
-            return Err(blocked(Some(&object.urn), format!("the proxy of {name} is not running")));
+            return Err(blocked(
+                Some(&object.urn),
+                message!("balancer.trace-no-proxy", "the proxy of {name} is not running"),
+            ));
         }
         if !frontend.certificate_refs().is_empty()
             && self.state.served_certificates(balancer, frontend).is_empty()
         {
-            let why = format!("{name} has no issued or uploaded certificate for port {}", frontend.port);
+            let why = message!(
+                "balancer.trace-no-certificate",
+                "{name} has no issued or uploaded certificate for port {}",
+                frontend.port
+            );
             return Err(blocked(Some(&object.urn), why));
         }
         Ok(())
@@ -117,7 +140,7 @@ impl Tracer<'_> {
         [source, address]: [IpAddr; 2],
     ) -> TraceResult {
         let urn = &balancer.object.urn;
-        let name = format!("load balancer {}", urn.name());
+        let name = message!("balancer.trace-name", "load balancer {}", urn.name());
         client.map_or(Ok(()), |client| self.check_agent(client, AgentFeature::LoadBalancers))?;
         if !balancer.groups.is_empty() {
             self.filter_by_groups(
@@ -138,14 +161,21 @@ impl Tracer<'_> {
                 frontends().map(|own| format!("{}/{}", own.port, own.mode().name())).collect();
             return Err(blocked(
                 Some(urn),
-                format!("{name} has no frontend for this traffic; its ports are {}", ports.join(", ")),
+                message!(
+                    "balancer.trace-no-frontend",
+                    "{name} has no frontend for this traffic; its ports are {}",
+                    ports.join(", ")
+                ),
             ));
         };
         if frontend.is_proxied() {
             self.enter_proxy(balancer, frontend, &name)?;
         }
         if frontend.redirects() {
-            self.pass(Some(urn), format!("{name} redirects port {} to HTTPS", frontend.port));
+            self.pass(
+                Some(urn),
+                message!("balancer.trace-redirects", "{name} redirects port {} to HTTPS", frontend.port),
+            );
             return Ok(());
         }
         let mut used =
@@ -163,7 +193,7 @@ impl Tracer<'_> {
         [source, address]: [IpAddr; 2],
     ) -> TraceResult {
         let (urn, frontend, check) = (&balancer.object.urn, backend.frontend, backend.check());
-        let name = format!("load balancer {}", urn.name());
+        let name = message!("balancer.trace-name", "load balancer {}", urn.name());
         let (mut serving, mut others) = (Vec::new(), Vec::new());
         for member in self.state.backend_members(balancer, backend, nics) {
             let target = member
@@ -186,22 +216,27 @@ impl Tracer<'_> {
             };
             let (version, port) = (number_of(address).0, backend.name());
             let why = match (others.iter().find(is_open), others.first()) {
-                (Some((member, state)), _) => format!(
+                (Some((member, state)), _) => message!(
+                    "balancer.trace-undecided",
                     "unknown: {name} has no healthy {version} member for port {port}: {member} {}",
                     state.describe()
                 ),
-                (None, Some((member, state))) => format!(
+                (None, Some((member, state))) => message!(
+                    "balancer.trace-unhealthy",
                     "{name} has no healthy {version} member for port {port}: {member} {}",
                     state.describe()
                 ),
-                (None, None) => format!("{name} has no {version} member for port {port}"),
+                (None, None) => {
+                    message!("balancer.trace-no-member", "{name} has no {version} member for port {port}")
+                }
             };
             return Err(blocked(Some(urn), why));
         }
         let (from, to, count) = (backend.name(), backend.target_port(), serving.len() + others.len());
         self.pass(
             Some(urn),
-            format!(
+            message!(
+                "balancer.trace-forwards",
                 "{name} forwards port {from} to port {to}; members in service: {} of {count}",
                 serving.len()
             ),
@@ -212,7 +247,10 @@ impl Tracer<'_> {
             self.steps.truncate(steps);
             self.traffic.redirect(to);
             if let Some(proxy) = balancer.address_like(target).filter(|_| frontend.is_proxied()) {
-                self.pass(Some(urn), format!("{name} opens its own connection, from {proxy}"));
+                self.pass(
+                    Some(urn),
+                    message!("balancer.trace-proxies", "{name} opens its own connection, from {proxy}"),
+                );
                 self.arrive(member, nics, proxy, target)?;
             } else if client.is_some_and(|client| client.instance.uid == member.instance.uid) {
                 // The guest sees its own connection come from the balancer.

@@ -9,6 +9,7 @@ use rempart_api::trace::Connection;
 
 use super::{TraceResult, Tracer, blocked};
 use crate::core::cidr_block::{CidrBlock, number_of};
+use crate::core::message::Message;
 use crate::network::desired::{DesiredGroup, DesiredRule, Peers, PlacedNic, network_of};
 
 const ICMP: u32 = 1;
@@ -93,21 +94,30 @@ impl Tracer<'_> {
             if direction == Direction::Ingress {
                 return Err(blocked(
                     None,
-                    format!("{name} has no security group, so all inbound traffic is denied"),
+                    message!(
+                        "trace.no-group-inbound",
+                        "{name} has no security group, so all inbound traffic is denied"
+                    ),
                 ));
             }
-            self.pass(None, format!("{name} has no security group, so all outbound traffic is allowed"));
+            self.pass(
+                None,
+                message!(
+                    "trace.no-group-outbound",
+                    "{name} has no security group, so all outbound traffic is allowed"
+                ),
+            );
             return Ok(());
         }
-        let network =
-            network_of(member.nic).ok_or_else(|| blocked(None, format!("{name} has no network")))?;
-        self.filter_by_groups(name, &member.groups, &network, members, direction, peer)
+        let network = network_of(member.nic)
+            .ok_or_else(|| blocked(None, message!("balancer.trace-no-network", "{name} has no network")))?;
+        self.filter_by_groups(&name.into(), &member.groups, &network, members, direction, peer)
     }
 
     /// Passes the connection through the groups `own`, which protect the instance or load balancer called `name`.
     pub(super) fn filter_by_groups(
         &mut self,
-        name: &str,
+        name: &Message,
         own: &BTreeSet<Urn>,
         network: &Urn,
         members: &[PlacedNic<'_>],
@@ -134,15 +144,19 @@ impl Tracer<'_> {
         }
         let Some(first) = allowing.first().copied() else {
             let names = own.iter().map(Urn::name).collect::<Vec<_>>().join(", ");
-            let why = format!("no rule in security group {names} allows this traffic {way} {name}");
+            let why = message!(
+                "trace.denied-by-group",
+                "no rule in security group {names} allows this traffic {way} {name}"
+            );
             return Err(blocked(own.first(), why));
         };
         let names = allowing.into_iter().map(Urn::name).collect::<Vec<_>>().join(", ");
         let open = merged(open);
         let message = if open == self.traffic.ports {
-            format!("security group {names} allows this traffic {way} {name}")
+            message!("trace.allowed-by-group", "security group {names} allows this traffic {way} {name}")
         } else {
-            format!(
+            message!(
+                "trace.allowed-on-some-ports",
                 "security group {names} allows this traffic {way} {name} only on these ports: {}",
                 format_ranges(&open)
             )

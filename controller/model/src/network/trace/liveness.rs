@@ -34,35 +34,43 @@ pub(super) fn obstacle(
     let overlap =
         routes.overlapping().find(|(first, second)| peer.is_ipv4() && first.network != second.network);
     let message = if object.is_deleting() {
-        format!("{name} is being deleted")
+        message!("resource.deleting", "{name} is being deleted")
     } else if !instance.power.on && !runs {
-        format!("the rules allow it, but {name} is stopped; start it")
+        message!("trace.instance-stopped", "the rules allow it, but {name} is stopped; start it")
     } else if !matches!(host, Some(HostState::Ready | HostState::Cordoned)) {
-        format!(
+        message!(
+            "trace.host-not-reporting",
             "unknown: the rules allow it, but the host of {name} is not reporting, so the guest may be down or have outdated \
              rules; contact your operator if this persists"
         )
     } else if !instance.power.on {
-        format!("the rules allow it, but {name} is shutting down")
+        message!("trace.instance-stopping", "the rules allow it, but {name} is shutting down")
     } else if !runs || instance.executed_power_generation < instance.power.generation {
-        format!("the rules allow it, but {name} has not started yet")
+        message!("trace.instance-not-started", "the rules allow it, but {name} has not started yet")
     } else if instance.hardware.as_ref().is_none_or(|hardware| hardware.nics.is_empty()) {
-        format!("the rules allow it, but {name} was started without its NICs; restart it")
+        message!(
+            "trace.started-without-nics",
+            "the rules allow it, but {name} was started without its NICs; restart it"
+        )
     } else if instance.work.observed().obstacle().is_some() {
-        format!(
+        message!(
+            "trace.instance-faulty",
             "unknown: the rules allow it, but {name} has a fault and may be paused; see its status for the cause"
         )
     } else if instance.changed_while_on {
-        format!(
+        message!(
+            "trace.restart-required",
             "unknown: the rules allow it, but {name} has changes that require a restart, and a new NIC works only after the restart"
         )
     } else if instance.silent {
-        format!(
+        message!(
+            "trace.no-dhcp-request",
             "unknown: the rules allow it, but {name} has not requested its addresses by DHCP; check the guest's network setup"
         )
     } else {
         let (first, second) = overlap?;
-        format!(
+        message!(
+            "trace.overlapping-subnets",
             "unknown: the rules allow it, but NICs {} and {} of {name} have overlapping subnets; use subnets with \
              non-overlapping CIDR blocks",
             first.nic.urn.name(),

@@ -67,7 +67,7 @@ impl Tracer<'_> {
             NextHop::NatGateway(gateway) => Some(self.translate(gateway, sender, members, [source, to])),
             NextHop::Unreachable(why) => Some(Err(blocked(
                 Some(&sender.detail.subnet),
-                format!("the route to {destination} drops the traffic, because {why}"),
+                message!("trace.route-drops", "the route to {destination} drops the traffic, because {why}"),
             ))),
         }
     }
@@ -86,12 +86,19 @@ impl Tracer<'_> {
         // An outdated host ignores the routes, and sends the replies directly.
         let has_routes = !self.state.lacks(receiver.host, AgentFeature::CustomRoutes);
         match routers.lookup(receiver.nic, source).filter(|_| has_routes) {
-            Some((destination, NextHop::Unreachable(why))) => {
-                Err(blocked(subnet, format!("the route to {destination} drops the replies, because {why}")))
-            }
+            Some((destination, NextHop::Unreachable(why))) => Err(blocked(
+                subnet,
+                message!(
+                    "trace.route-drops-replies",
+                    "the route to {destination} drops the replies, because {why}"
+                ),
+            )),
             Some((_, NextHop::Instance(router))) if router.nic.uid != sender.nic.uid => {
                 let name = router.instance.urn.name();
-                self.obstacles.push(blocked(subnet, format!("unknown: only the replies are routed through {name}; route both directions through it")));
+                self.obstacles.push(blocked(subnet, message!(
+                    "trace.only-replies-routed",
+                    "unknown: only the replies are routed through {name}; route both directions through it"
+                )));
                 Ok(())
             }
             _ => Ok(()),
@@ -100,7 +107,10 @@ impl Tracer<'_> {
 
     pub(super) fn pass_router(&mut self, destination: CidrBlock, router: &PlacedNic<'_>, peer: IpAddr) {
         let (instance, name) = (router.instance, router.instance.urn.name());
-        self.pass(Some(&router.nic.urn), format!("the route to {destination} leads through {name}"));
+        self.pass(
+            Some(&router.nic.urn),
+            message!("trace.through-router", "the route to {destination} leads through {name}"),
+        );
         self.obstacles.extend(self.check_agent(router, AgentFeature::CustomRoutes).err());
         self.obstacles.extend(liveness::obstacle(
             self.state,
@@ -110,7 +120,8 @@ impl Tracer<'_> {
         ));
         self.obstacles.push(blocked(
             Some(&instance.urn),
-            format!(
+            message!(
+                "trace.depends-on-router",
                 "unknown: the rest of the path depends on the guest of {name}, which must forward the traffic"
             ),
         ));
@@ -124,12 +135,15 @@ impl Tracer<'_> {
         [source, to]: [IpAddr; 2],
     ) -> TraceResult {
         let NatGateway { object: Object { urn, .. }, network, public_address, groups, .. } = gateway;
-        let name = format!("NAT gateway {}", urn.name());
+        let name = message!("nat.named", "NAT gateway {}", urn.name());
         self.check_destination(network, to)?;
         let host = gateway.host.ok_or_else(|| {
             blocked(
                 Some(urn),
-                format!("no host can receive the traffic of {public_address}; contact your operator"),
+                message!(
+                    "balancer.trace-no-host",
+                    "no host can receive the traffic of {public_address}; contact your operator"
+                ),
             )
         })?;
         self.check_tunnel(sender.host, host)?;
@@ -140,9 +154,18 @@ impl Tracer<'_> {
         self.check_uplink(host, to)?;
         self.check_smtp(network)?;
         if !self.state.is_gateway_up(gateway.object) {
-            self.obstacles.push(blocked(Some(urn), format!("unknown: the rules allow it, but the host of {name} is not reporting; contact your operator if this persists")));
+            self.obstacles.push(blocked(Some(urn), message!(
+                "trace.nat-not-reporting",
+                "unknown: the rules allow it, but the host of {name} is not reporting; contact your operator if this persists"
+            )));
         }
-        self.pass(Some(urn), format!("traffic leaves through {name}, translated to {public_address}"));
+        self.pass(
+            Some(urn),
+            message!(
+                "trace.leaves-through-nat",
+                "traffic leaves through {name}, translated to {public_address}"
+            ),
+        );
         self.cross_internet(network, *public_address, to)
     }
 }

@@ -18,11 +18,22 @@ impl Plan<MoveAddress, PublicIpSpec> for Planner<'_> {
     fn plan(&mut self, urn: &Urn, request: &MoveAddress) -> Result<(), Refusal> {
         let address = self.existing(urn)?;
         let to = match (&request.instance, &request.nic) {
-            (Some(_), Some(_)) => return Err(invalid("/nic", "cannot be combined with instance")),
+            (Some(_), Some(_)) => {
+                return Err(invalid(
+                    "/nic",
+                    message!("move.nic-and-instance", "cannot be combined with instance"),
+                ));
+            }
             (None, Some(name)) => Some(named(urn, Kind::Nic, "/nic", name)?),
             (Some(name), None) => {
                 let instance = self.read(&named(urn, Kind::Instance, "/instance", name)?)?;
-                let no_nic = || Refusal::conflict(format!("{} has no NIC; attach one first", instance.urn));
+                let no_nic = || {
+                    Refusal::conflict(message!(
+                        "move.no-nic",
+                        "{} has no NIC; attach one first",
+                        instance.urn
+                    ))
+                };
                 Some(self.state().targets(&instance, Kind::Nic).next().ok_or_else(no_nic)?)
             }
             (None, None) => None,
@@ -33,7 +44,8 @@ impl Plan<MoveAddress, PublicIpSpec> for Planner<'_> {
         }
         if let Some(from) = from {
             if from.urn.kind() == Kind::NatGateway {
-                return Err(Refusal::conflict(format!(
+                return Err(Refusal::conflict(message!(
+                    "nat.address-in-use",
                     "{urn} is the address of NAT gateway {}; give the gateway another public IP, or delete it",
                     from.urn.name()
                 )));

@@ -21,6 +21,7 @@ use crate::core::answer::{Answer, Outcome};
 use crate::core::capacity::requirements;
 use crate::core::command::{BackupCommand, BackupEvent, TakenSnapshot};
 use crate::core::conflicts::Operation;
+use crate::core::message::Message;
 use crate::core::object::{
     BackupDetail, BackupDisk, Detail, Failure, Object, RestoredFrom, ScheduleDetail, SnapshotState,
     SnapshotVolume,
@@ -53,9 +54,15 @@ impl Tx {
         let Some(target) = target.filter(|target| !target.is_deleting()) else {
             let why = match &spec.target {
                 Some(_) => {
-                    "no backup target with this name exists; ask the operator which targets are available"
+                    message!(
+                        "backup.unknown-target",
+                        "no backup target with this name exists; ask the operator which targets are available"
+                    )
                 }
-                None => "no backup target is configured; ask the operator to add one",
+                None => message!(
+                    "backup.no-target",
+                    "no backup target is configured; ask the operator to add one"
+                ),
             };
             return Err(Refusal::conflict_at("/spec/target", why));
         };
@@ -147,7 +154,11 @@ impl Tx {
     /// Applies a host's report on a backup in its target.
     pub(crate) fn backup(&mut self, command: &BackupCommand) -> Outcome {
         if self.state.host_identity(&command.host).is_some_and(|identity| identity.revoked_at.is_some()) {
-            return Err(Refusal::conflict(format!("host {:?} was revoked", command.host)));
+            return Err(Refusal::conflict(message!(
+                "host.was-revoked",
+                "host {:?} was revoked",
+                command.host
+            )));
         }
         let Some(before) = self.state.by_uid(command.backup).cloned() else { return Ok(Answer::Done) };
         let mut object = (*before).clone();
@@ -282,34 +293,44 @@ impl Tx {
         new: &BlockStorageSpec,
     ) -> Result<(), Refusal> {
         let Some(text) = object.extensions.get(RESTORED_FROM).cloned() else { return Ok(()) };
-        let fault = |why: String| Refusal::invalid(vec![FieldError::extension(RESTORED_FROM, why)]);
+        let fault = |why: Message| Refusal::invalid(vec![FieldError::extension(RESTORED_FROM, why)]);
         if new.source_image_ref.is_some()
             || object.extensions.contains_key(rempart_api::snapshot::COPIED_FROM)
         {
-            return Err(fault(
-                "a volume can have only one source: an image, a snapshot or a backup".to_owned(),
-            ));
+            return Err(fault(message!(
+                "backup.several-sources",
+                "a volume can have only one source: an image, a snapshot or a backup"
+            )));
         }
         let (name, volume) =
             text.split_once('/').map_or((&*text, None), |(name, volume)| (name, Some(volume)));
         let urn = self.source_backup(&object.urn, name)?;
         let found = self.state.get(&urn).filter(|found| !found.is_deleting()).cloned();
-        let Some(found) = found else { return Err(fault(format!("{urn} does not exist"))) };
+        let Some(found) = found else {
+            return Err(fault(message!("resource.not-found", "{urn} does not exist")));
+        };
         let Detail::Backup(backup) = &found.detail else { return Ok(()) };
         if !backup.is_stored() {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "backup.in-progress",
                 "{urn} is still being created; try again when it is active"
             )));
         }
         let mut matching = backup.disks().filter(|disk| volume.is_none_or(|name| disk.volume.name() == name));
         let (Some(disk), None) = (matching.next(), matching.next()) else {
             let names: Vec<_> = backup.disks().map(|disk| format!("{name}/{}", disk.volume.name())).collect();
-            return Err(fault(format!("must specify one of the backup's volumes: {}", names.join(", "))));
+            return Err(fault(message!(
+                "backup.volume-required",
+                "must specify one of the backup's volumes: {}",
+                names.join(", ")
+            )));
         };
         if new.size_gb < disk.size_gb {
-            let why = format!(
+            let why = message!(
+                "snapshot.copy-too-small",
                 "must be at least {} GB, the size of the backed-up volume; got {} GB",
-                disk.size_gb, new.size_gb
+                disk.size_gb,
+                new.size_gb
             );
             return Err(Refusal::invalid(vec![FieldError::new("/spec/sizeGB", why)]));
         }

@@ -6,11 +6,13 @@ use rempart_api::backup::ScheduleSpec;
 use super::schedule::{Outlook, overdue_volumes};
 use super::{BackupTask, backup_task};
 use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
+use crate::core::message::Message;
 use crate::core::object::{BackupDetail, Detail, Object};
 use crate::core::refusal::list_names;
 use crate::core::state::State;
 
-const LEAVE_FILES: &str = " To leave the backup's files in place, delete the backup bucket.";
+const LEAVE_FILES: Message =
+    message!("backup.keep-files", " To leave the backup's files in place, delete the backup bucket.");
 
 pub(crate) fn explain(state: &State, object: &Object, backup: &BackupDetail) -> Option<Explanation> {
     let task = backup_task(state, object);
@@ -24,32 +26,57 @@ pub(crate) fn explain(state: &State, object: &Object, backup: &BackupDetail) -> 
     let (reason, message) = match task {
         _ if !has_target && !object.is_deleting() => (
             "TargetGone",
-            "The backup target or bucket was deleted. The backup cannot be used until it is recreated.",
+            message!(
+                "backup.target-deleted",
+                "The backup target or bucket was deleted. The backup cannot be used until it is recreated."
+            ),
         ),
         _ if backup.broken && !object.is_deleting() => (
             "BackupDamaged",
-            "Parts of this backup are missing or corrupt in the backup repository. Create another backup now: it uploads the \
-             data that it shares with this one again.",
+            message!(
+                "backup.damaged",
+                "Parts of this backup are missing or corrupt in the backup repository. Create another backup now: it uploads the \
+             data that it shares with this one again."
+            ),
         ),
-        Some((BackupTask::Check, _)) => {
-            ("BeingVerified", "The backup is stored and is being read back to verify its integrity.")
-        }
-        Some((BackupTask::Store, _)) => {
-            ("BeingStored", "The volume's data is being copied; the guest keeps running.")
-        }
-        _ if object.is_deleting() => ("Removing", "The backup is being deleted from the backup repository."),
+        Some((BackupTask::Check, _)) => (
+            "BeingVerified",
+            message!(
+                "backup.verifying",
+                "The backup is stored and is being read back to verify its integrity."
+            ),
+        ),
+        Some((BackupTask::Store, _)) => (
+            "BeingStored",
+            message!("backup.copying", "The volume's data is being copied; the guest keeps running."),
+        ),
+        _ if object.is_deleting() => (
+            "Removing",
+            message!("backup.removing", "The backup is being deleted from the backup repository."),
+        ),
         _ if backup.is_stored() => return None,
         _ if backup.kept.is_empty() => (
             "VolumeGone",
-            "The volume was deleted before it was copied. This backup cannot be completed; delete it.",
+            message!(
+                "backup.volume-gone",
+                "The volume was deleted before it was copied. This backup cannot be completed; delete it."
+            ),
         ),
-        _ => ("BeingTaken", "A snapshot of the volume is being taken; the guest keeps running."),
+        _ => (
+            "BeingTaken",
+            message!(
+                "backup.snapshotting",
+                "A snapshot of the volume is being taken; the guest keeps running."
+            ),
+        ),
     };
     let problem = if backup.is_stored() { None } else { explain_host_problem(state, host) };
     problem.or_else(|| {
-        let more = format!(
+        let more = message!(
+            "backup.location",
             "{message} Target {}, volume {} on host {host:?}.",
-            backup.target, backup.first.volume_uid
+            backup.target,
+            backup.first.volume_uid
         );
         Some(Explanation::new(reason, message, more))
     })
@@ -60,20 +87,23 @@ pub(crate) fn explain_target(object: &Object) -> Option<Explanation> {
     let Detail::BackupTarget(target) = &object.detail else { return None };
     if let Some(failure) = &target.failure {
         let operator = format!("{} {}", failure.message, failure.detail);
-        return Some(Explanation::new(&failure.reason, &failure.message, operator.trim_end()));
+        return Some(Explanation::new(&failure.reason, &*failure.message, operator.trim_end()));
     }
     let (reason, message) = match target.unlisted {
-        _ if !target.probed => ("NotProbed", "No host has tested this backup target yet.".to_owned()),
+        _ if !target.probed => {
+            ("NotProbed", message!("backup.target-untested", "No host has tested this backup target yet."))
+        }
         Some(count @ 1..) => (
             "UnlistedBackups",
-            format!(
+            message!(
+                "backup.unknown-backups",
                 "This target contains {count} backups of workspaces or volumes that are unknown to the restored installation. \
                  They are kept; use rempart-restore to list and restore them."
             ),
         ),
         _ => return None,
     };
-    Some(Explanation::new(reason, message.clone(), message))
+    Some(Explanation::shared(reason, message))
 }
 
 /// Explains a schedule whose volumes lack a recent backup, or that lists a source that does not exist. The backups show why they are
@@ -85,12 +115,13 @@ pub(crate) fn explain_schedule(state: &State, object: &Object, spec: &ScheduleSp
     };
     let more =
         if behind.len() > 1 { format!(" and {} more volumes", behind.len() - 1) } else { String::new() };
-    let message = format!(
+    let message = message!(
+        "backup.schedule-overdue",
         "No verified backup of {first}{more} within the last two intervals of {} hours. Check the status of the backups; if \
          none were created, the storage quota may be exhausted.",
         spec.every_hours
     );
-    Some(Explanation::new("BackupsMissing", message.clone(), message))
+    Some(Explanation::shared("BackupsMissing", message))
 }
 
 fn explain_grace_period(state: &State, schedule: &Object) -> Option<Explanation> {
@@ -99,17 +130,20 @@ fn explain_grace_period(state: &State, schedule: &Object) -> Option<Explanation>
     let outlook = Outlook::of(state, schedule);
     let day: String = outlook.grace_end?.to_string().chars().take(10).collect();
     let names = list_names(outlook.released.iter().map(|backup| backup.name().to_owned()));
-    let message = format!(
+    let message = message!(
+        "schedule.retention-shortened",
         "The retention was shortened. Unless you extend it again, these backups are deleted on {day} (UTC): {names}."
     );
-    Some(Explanation::new("RetentionShortened", message.clone(), message))
+    Some(Explanation::shared("RetentionShortened", message))
 }
 
 fn explain_missing_source(state: &State, schedule: &Object) -> Option<Explanation> {
     let mut sources =
         state.targets(schedule, Kind::Instance).chain(state.targets(schedule, Kind::BlockStorage));
     let missing = sources.find(|source| state.get(source).is_none())?;
-    let message =
-        format!("The schedule lists {missing}, which does not exist. Replace or remove that entry.");
-    Some(Explanation::new("SourceMissing", message.clone(), message))
+    let message = message!(
+        "backup.schedule-source-missing",
+        "The schedule lists {missing}, which does not exist. Replace or remove that entry."
+    );
+    Some(Explanation::shared("SourceMissing", message))
 }

@@ -24,15 +24,24 @@ impl SpecRules for BackupTargetSpec {
         check_text(faults, "/spec/place", &self.place, 255);
         let is_bucket = self.place.starts_with("s3://");
         if !is_bucket && !self.place.starts_with('/') {
-            let why = "must be s3://BUCKET/PREFIX, or the absolute path of a directory that is mounted on every host";
+            let why = message!(
+                "backup.invalid-location",
+                "must be s3://BUCKET/PREFIX, or the absolute path of a directory that is mounted on every host"
+            );
             faults.push(FieldError::new("/spec/place", why));
         }
         if self.place.strip_prefix("s3://").is_some_and(|rest| !has_valid_bucket(rest)) {
-            let why = "must be s3://BUCKET/PREFIX, with a bucket name of 3 to 63 lower-case letters, digits, hyphens and dots";
+            let why = message!(
+                "backup.invalid-bucket-name",
+                "must be s3://BUCKET/PREFIX, with a bucket name of 3 to 63 lower-case letters, digits, hyphens and dots"
+            );
             faults.push(FieldError::new("/spec/place", why));
         }
         if self.place.split('/').any(|part| part == "..") || self.place.chars().any(char::is_control) {
-            faults.push(FieldError::new("/spec/place", "must not contain .. or control characters"));
+            faults.push(FieldError::new(
+                "/spec/place",
+                message!("backup.invalid-path", "must not contain .. or control characters"),
+            ));
         }
         for (pointer, text) in [("/spec/region", &self.region), ("/spec/accessKeyId", &self.access_key_id)] {
             if let Some(text) = text {
@@ -42,22 +51,29 @@ impl SpecRules for BackupTargetSpec {
         if let Some(endpoint) = &self.endpoint {
             check_text(faults, "/spec/endpoint", endpoint, 255);
             if !endpoint.starts_with("https://") && !endpoint.starts_with("http://") {
-                faults.push(FieldError::new("/spec/endpoint", "must start with https:// or http://"));
+                faults.push(FieldError::new(
+                    "/spec/endpoint",
+                    message!("backup.invalid-endpoint", "must start with https:// or http://"),
+                ));
             }
         }
         if let Some(text) = &self.secret_access_key {
             secret::check_stored(faults, "/spec/secretAccessKey", text);
         }
-        let missing = "is required: a bucket needs both an access key ID and a secret access key, and hosts use no other credentials";
+        let missing = message!(
+            "backup.access-key-incomplete",
+            "is required: a bucket needs both an access key ID and a secret access key, and hosts use no other credentials"
+        );
         for (pointer, is_set) in [
             ("/spec/accessKeyId", self.access_key_id.is_some()),
             ("/spec/secretAccessKey", self.secret_access_key.is_some()),
         ] {
             match (is_bucket, is_set) {
-                (true, false) => faults.push(FieldError::new(pointer, missing)),
-                (false, true) => {
-                    faults.push(FieldError::new(pointer, "applies only to a bucket, not to a directory"))
-                }
+                (true, false) => faults.push(FieldError::new(pointer, &missing)),
+                (false, true) => faults.push(FieldError::new(
+                    pointer,
+                    message!("backup.bucket-only", "applies only to a bucket, not to a directory"),
+                )),
                 _ => {}
             }
         }
@@ -96,7 +112,10 @@ impl SpecRules for BackupBucketSpec {
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         if !self.place.starts_with("s3://") {
-            return faults.push(FieldError::new("/spec/place", "must be s3://BUCKET/PREFIX"));
+            return faults.push(FieldError::new(
+                "/spec/place",
+                message!("backup.invalid-bucket-url", "must be s3://BUCKET/PREFIX"),
+            ));
         }
         let mut target = self.target();
         // The secret may be omitted to keep the stored one.
@@ -121,7 +140,10 @@ impl SpecRules for BackupBucketSpec {
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
         // Views never show the secret, so an update may omit it.
         if self.secret_access_key.is_none() {
-            let missing = FieldError::new("/spec/secretAccessKey", "is required for a new bucket");
+            let missing = FieldError::new(
+                "/spec/secretAccessKey",
+                message!("backup.bucket-field-required", "is required for a new bucket"),
+            );
             let old = put.old.ok_or_else(|| Refusal::invalid(vec![missing]))?;
             object.spec = Self { secret_access_key: old.secret_access_key.clone(), ..self.clone() }.into();
         }
@@ -136,7 +158,10 @@ impl SpecRules for BackupBucketSpec {
 
 fn check_one_destination(faults: &mut Vec<FieldError>, target: Option<&String>, bucket: Option<&Reference>) {
     if target.is_some() && bucket.is_some() {
-        faults.push(FieldError::new("/spec", "must specify either a target or a bucket, not both"));
+        faults.push(FieldError::new(
+            "/spec",
+            message!("backup.target-and-bucket", "must specify either a target or a bucket, not both"),
+        ));
     }
 }
 
@@ -217,12 +242,13 @@ fn check_calendar(spec: &ScheduleSpec, faults: &mut Vec<FieldError>) {
         if spec.minute_of_day().is_none() {
             faults.push(FieldError::new(
                 "/spec/at",
-                "must be a time of day from 00:00 to 23:59, such as 02:30",
+                message!("schedule.time-of-day", "must be a time of day from 00:00 to 23:59, such as 02:30"),
             ));
         }
         let hours = spec.every_hours;
         if !hours.is_multiple_of(24) && !24_u32.is_multiple_of(hours) {
-            let why = format!(
+            let why = message!(
+                "schedule.interval-with-time",
                 "must be 1, 2, 3, 4, 6, 8, 12 or a multiple of 24 when a time of day is set; got {hours}"
             );
             faults.push(FieldError::new("/spec/everyHours", why));
@@ -231,8 +257,10 @@ fn check_calendar(spec: &ScheduleSpec, faults: &mut Vec<FieldError>) {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"/_+-".contains(&byte);
     let is_name = |zone: &str| (1..=64).contains(&zone.len()) && zone.bytes().all(is_allowed);
     if !spec.time_zone.as_deref().is_none_or(is_name) {
-        faults
-            .push(FieldError::new("/spec/timeZone", "must be an IANA time zone name, such as Europe/Paris"));
+        faults.push(FieldError::new(
+            "/spec/timeZone",
+            message!("schedule.time-zone-name", "must be an IANA time zone name, such as Europe/Paris"),
+        ));
     }
     for (pointer, count) in [
         ("/spec/keepDaily", spec.keep_daily),
@@ -255,7 +283,10 @@ impl SpecRules for ScheduleSpec {
         if self.all_instances && !self.instance_refs.is_empty() {
             faults.push(FieldError::new(
                 "/spec/instanceRefs",
-                "cannot be combined with allInstances; omit one of them",
+                message!(
+                    "schedule.all-instances-conflict",
+                    "cannot be combined with allInstances; omit one of them"
+                ),
             ));
         }
         check_calendar(self, faults);

@@ -57,8 +57,14 @@ pub fn check_time_zone(state: &State, put: &PutCommand) -> Result<(), Refusal> {
     }
     let name: String = name.chars().take(64).collect();
     let why = match zone::suggest(&name) {
-        Some(similar) => format!("time zone {name:?} does not exist; did you mean {similar:?}?"),
-        None => format!("time zone {name:?} does not exist; use an IANA name, such as Europe/Paris"),
+        Some(similar) => message!(
+            "schedule.time-zone-misspelt",
+            "time zone {name:?} does not exist; did you mean {similar:?}?"
+        ),
+        None => message!(
+            "schedule.time-zone-unknown",
+            "time zone {name:?} does not exist; use an IANA name, such as Europe/Paris"
+        ),
     };
     Err(Refusal::invalid(vec![FieldError::new("/spec/timeZone", why)]))
 }

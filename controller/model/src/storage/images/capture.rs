@@ -36,7 +36,8 @@ impl Tx {
         let Detail::Image(detail) = &mut image.detail else { return Ok(()) };
         detail.size_gb = spec.size_gb;
         if volume_detail.restored_from().is_some() && volume_detail.work.placement().is_none() {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "snapshot.volume-not-created",
                 "{} has no data of its own yet: it is provisioned when an instance first uses it; try again when that instance \
                  is active",
                 source.urn
@@ -52,7 +53,8 @@ impl Tx {
         }
         check_data_exists(&source.urn, volume_detail)?;
         if volume_detail.encrypted {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "image.source-encrypted",
                 "{} is encrypted, but images are not; to create an unencrypted image, copy a snapshot of it to a volume with an \
                  unencrypted SKU and create the image from that volume",
                 source.urn
@@ -60,10 +62,12 @@ impl Tx {
         }
         self.state.check_conflicts(Operation::CreateImage, source)?;
         if let Some(user) = self.state.referrers(&source.urn).find(|user| is_on(user)) {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "image.source-in-use",
                 "{} is used by {}, which is running; stop the instance first, so that the volume is not written to while it is \
                  copied",
-                source.urn, user.urn
+                source.urn,
+                user.urn
             )));
         }
         detail.source = Some(source.uid);
@@ -78,7 +82,12 @@ impl Tx {
 
     /// Sets an image's content to the finished copy of its volume.
     pub(crate) fn capture(&mut self, capture: &CaptureCommand) -> Outcome {
-        let obsolete = || Refusal::conflict("this image copy was not requested, or is no longer needed");
+        let obsolete = || {
+            Refusal::conflict(message!(
+                "image.capture-not-requested",
+                "this image copy was not requested, or is no longer needed"
+            ))
+        };
         let volume = self.bound(capture.volume, &capture.host, capture.epoch).ok_or_else(obsolete)?;
         let requested_image = match &volume.detail {
             Detail::Volume(detail) => detail.capture.as_ref().map(|pending| pending.image),
@@ -121,9 +130,12 @@ impl Tx {
 
 pub(crate) fn explain_image(state: &State, uid: Uuid, image: &ImageDetail) -> Option<Explanation> {
     let Some((volume, capture)) = state.copied_to(uid, image) else {
-        let message = "The data of the source volume was missing when the installation was restored from a backup. This image \
-            cannot be completed; delete it.";
-        return Some(Explanation::new(VOLUME_LOST, message, message));
+        let message = message!(
+            "image.source-lost",
+            "The data of the source volume was missing when the installation was restored from a backup. This image \
+            cannot be completed; delete it."
+        );
+        return Some(Explanation::shared(VOLUME_LOST, message));
     };
     let host = &volume.placement()?.host;
     if let Some(problem) = explain_host_problem(state, host) {
@@ -133,8 +145,17 @@ pub(crate) fn explain_image(state: &State, uid: Uuid, image: &ImageDetail) -> Op
         return Some(explain_failure(host, failure, RETRY_SUFFIX));
     }
     let message = match state.referrers(&volume.urn).find(|user| is_on(user)) {
-        Some(user) => format!("{} will be copied once {} is stopped.", volume.urn, user.urn),
-        None => format!("{} is being copied.", volume.urn),
+        Some(user) => message!(
+            "image.waits-for-power-off",
+            "{} will be copied once {} is stopped.",
+            volume.urn,
+            user.urn
+        ),
+        None => message!("image.copying", "{} is being copied.", volume.urn),
     };
-    Some(Explanation::new("Copying", message.clone(), format!("{message} On host {host}.")))
+    Some(Explanation::new(
+        "Copying",
+        &message,
+        message.followed_by(message!("status.on-host", "On host {host}.")),
+    ))
 }

@@ -15,6 +15,7 @@ use rempart_api::{Kind, Phase, Timestamp};
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::images::{DownloadCommand, DownloadEvent};
 use crate::core::explanation::Explanation;
+use crate::core::message::Message;
 use crate::core::object::{Detail, DownloadProgress, ImageDetail, ImageDownload, Object};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::{Spec, check_text};
@@ -27,23 +28,32 @@ pub(super) fn check_source(source: &ImageSource, faults: &mut Vec<FieldError>) {
     if let Some(trigger) = &source.trigger {
         check_text(faults, "/spec/source/trigger", trigger, 64);
     }
-    let mut require = |holds: bool, field: &str, why: &str| {
+    let mut require = |holds: bool, field: &str, why: Message| {
         faults.extend((!holds).then(|| FieldError::new(format!("/spec/source/{field}"), why)))
     };
     require(
         is_url(&source.url),
         "url",
-        "must be an https:// URL of at most 2048 characters, without a user name or password",
+        message!(
+            "pull.url",
+            "must be an https:// URL of at most 2048 characters, without a user name or password"
+        ),
     );
     require(
         is_url(&source.checksum) || source.checksum.len() <= 2048 && parse_digest(&source.checksum).is_some(),
         "checksum",
-        "must be the file's SHA-256 or SHA-512 (sha256sum FILE prints it), or the URL of a checksum file",
+        message!(
+            "pull.checksum",
+            "must be the file's SHA-256 or SHA-512 (sha256sum FILE prints it), or the URL of a checksum file"
+        ),
     );
     require(
         source.refresh.is_none() || source.has_checksum_file(),
         "refresh",
-        "requires the URL of a checksum file, because a fixed checksum always gives the same content",
+        message!(
+            "pull.refresh",
+            "requires the URL of a checksum file, because a fixed checksum always gives the same content"
+        ),
     );
 }
 
@@ -141,7 +151,7 @@ impl Tx {
         mut image: Object,
         old: Option<&Spec>,
     ) -> Result<Arc<Object>, Refusal> {
-        let invalid = |pointer: &str, why: &str| Refusal::invalid(vec![FieldError::new(pointer, why)]);
+        let invalid = |pointer: &str, why: Message| Refusal::invalid(vec![FieldError::new(pointer, why)]);
         let (Spec::Image(spec), Detail::Image(detail)) = (&mut image.spec, &mut image.detail) else {
             return Ok(self.write(image));
         };
@@ -152,11 +162,13 @@ impl Tx {
             .as_ref()
             .or(before)
             .cloned()
-            .ok_or_else(|| invalid("/spec/blockStorageRef", "is required"))?;
+            .ok_or_else(|| invalid("/spec/blockStorageRef", message!("field.required", "is required")))?;
         if image.urn.tenant() == SHARED_TENANT && (source.url.contains('?') || source.checksum.contains('?'))
         {
-            let why =
-                "must not have a URL with a query, which can hold a secret that every tenant could then read";
+            let why = message!(
+                "pull.query",
+                "must not have a URL with a query, which can hold a secret that every tenant could then read"
+            );
             return Err(invalid("/spec/source", why));
         }
         // Neither the schedule nor the removal of a trigger asks for a download.
@@ -219,22 +231,30 @@ pub(crate) fn explain_download(image: &Object, detail: &ImageDetail) -> Option<E
     let (_, download) = image.image_download()?;
     let message = match &download.progress {
         DownloadProgress::Succeeded => return None,
-        DownloadProgress::Running(0) => "The download is starting, or waits for an earlier one.".to_owned(),
-        DownloadProgress::Running(percent) => format!("The image is being downloaded ({percent} %)."),
+        DownloadProgress::Running(0) => {
+            message!("pull.starting", "The download is starting, or waits for an earlier one.")
+        }
+        DownloadProgress::Running(percent) => {
+            message!("pull.progress", "The image is being downloaded ({percent} %).")
+        }
         DownloadProgress::Failed(why) => {
             let (reason, summary) = match detail.content {
-                Some(_) => {
-                    ("RefreshFailed", "The image could not be refreshed, and keeps its earlier content.")
-                }
-                None => ("DownloadFailed", "The image could not be downloaded."),
+                Some(_) => (
+                    "RefreshFailed",
+                    message!(
+                        "pull.refresh-failed",
+                        "The image could not be refreshed, and keeps its earlier content."
+                    ),
+                ),
+                None => ("DownloadFailed", message!("pull.failed", "The image could not be downloaded.")),
             };
             // For a shared image, the cause can name servers in the operator's network.
-            let full = format!("{summary} {why}");
-            let for_tenants = if image.urn.tenant() == SHARED_TENANT { summary } else { &full };
-            return Some(Explanation::new(reason, for_tenants.to_owned(), full.clone()));
+            let full = message!(_, "{summary} {why}");
+            let for_tenants = if image.urn.tenant() == SHARED_TENANT { summary } else { full.clone() };
+            return Some(Explanation::new(reason, for_tenants, full));
         }
     };
-    Some(Explanation::new("Downloading", message.clone(), message))
+    Some(Explanation::shared("Downloading", message))
 }
 
 #[cfg(test)]

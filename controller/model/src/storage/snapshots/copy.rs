@@ -5,6 +5,7 @@ use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::storage::BlockStorageSpec;
 
 use crate::core::conflicts::Operation;
+use crate::core::message::Message;
 use crate::core::object::{CopiedFrom, Detail, Object};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::tx::Tx;
@@ -14,18 +15,20 @@ impl Tx {
     /// Sets up a new volume that is cloned from a snapshot. It is created on the snapshot's host.
     pub(crate) fn admit_clone(&mut self, object: &mut Object, new: &BlockStorageSpec) -> Result<(), Refusal> {
         let Some(text) = object.extensions.get(COPIED_FROM).cloned() else { return Ok(()) };
-        let fault = |why: String| Refusal::invalid(vec![FieldError::extension(COPIED_FROM, why)]);
+        let fault = |why: Message| Refusal::invalid(vec![FieldError::extension(COPIED_FROM, why)]);
         if new.source_image_ref.is_some() {
-            return Err(fault(
+            return Err(fault(message!(
+                "snapshot.image-and-snapshot",
                 "a volume can be created from an image (sourceImageRef) or from a snapshot, but not both"
-                    .into(),
-            ));
+            )));
         }
         let (name, volume) =
             text.split_once('/').map_or((&*text, None), |(name, volume)| (name, Some(volume)));
         let snapshot = object.urn.sibling(Kind::Snapshot, name);
         let found = self.state.get(&snapshot).filter(|found| !found.is_deleting()).cloned();
-        let Some(found) = found else { return Err(fault(format!("{snapshot} does not exist"))) };
+        let Some(found) = found else {
+            return Err(fault(message!("resource.not-found", "{snapshot} does not exist")));
+        };
         let Detail::Snapshot(detail) = &found.detail else { return Ok(()) };
         let mut matching =
             detail.volumes.iter().filter(|member| volume.is_none_or(|name| member.volume.name() == name));
@@ -34,21 +37,25 @@ impl Tx {
             _ => {
                 let names: Vec<_> =
                     detail.volumes.iter().map(|member| format!("{name}/{}", member.volume.name())).collect();
-                return Err(fault(format!(
+                return Err(fault(message!(
+                    "snapshot.volume-required",
                     "must specify one of the snapshot's volumes: {}",
                     names.join(", ")
                 )));
             }
         };
         if !detail.is_taken() {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "backup.in-progress",
                 "{snapshot} is still being created; try again when it is active"
             )));
         }
         if new.size_gb < member.size_gb {
-            let why = format!(
+            let why = message!(
+                "snapshot.copy-smaller-than-snapshot",
                 "must be at least {} GB, the size of the volume in the snapshot; got {} GB",
-                member.size_gb, new.size_gb
+                member.size_gb,
+                new.size_gb
             );
             return Err(Refusal::invalid(vec![FieldError::new("/spec/sizeGB", why)]));
         }
@@ -60,7 +67,11 @@ impl Tx {
         if !self.has_space(&SpaceRequest::of(object.pool(), new.size_gb), &placement.host)? {
             return Err(Refusal::conflict_at(
                 "/spec/sizeGB",
-                format!("not enough free space for another {} GB where {snapshot} is stored", new.size_gb),
+                message!(
+                    "snapshot.copy-no-capacity",
+                    "not enough free space for another {} GB where {snapshot} is stored",
+                    new.size_gb
+                ),
             ));
         }
         // Pooled volumes have no backing image.

@@ -11,14 +11,27 @@ pub(crate) fn explain(state: &State, object: &Object, snapshot: &SnapshotDetail)
         return Some(explain_failure(host, failure, RETRY_SUFFIX));
     }
     let (reason, message) = match (object.is_deleting(), snapshot.is_taken(), snapshot.restore) {
-        (true, ..) => ("Removing", "The snapshot is being removed from its volumes."),
-        (false, false, _) => ("BeingTaken", "The snapshot is being taken; the guest keeps running."),
+        (true, ..) => {
+            ("Removing", message!("snapshot.removing", "The snapshot is being removed from its volumes."))
+        }
+        (false, false, _) => (
+            "BeingTaken",
+            message!("snapshot.creating", "The snapshot is being taken; the guest keeps running."),
+        ),
         (false, true, Some(_)) => (
             "Restoring",
-            "The volumes are being restored from this snapshot. An instance started in the meantime waits for the restore to finish.",
+            message!(
+                "snapshot.restoring",
+                "The volumes are being restored from this snapshot. An instance started in the meantime waits for the restore to finish."
+            ),
         ),
         (false, true, None) => return None,
     };
-    explain_host_problem(state, host)
-        .or_else(|| Some(Explanation::new(reason, message, format!("{message} On host {host}."))))
+    explain_host_problem(state, host).or_else(|| {
+        Some(Explanation::new(
+            reason,
+            &message,
+            message.followed_by(message!("status.on-host", "On host {host}.")),
+        ))
+    })
 }

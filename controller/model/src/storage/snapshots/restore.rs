@@ -74,14 +74,16 @@ impl Tx {
             let why = match (user, &owner) {
                 (Some(user), owner) if owner.as_ref().is_none_or(|(owner, _)| *owner != user) => {
                     let (volume, user) = (volume.name(), user.name());
-                    format!(
+                    message!(
+                        "snapshot.volume-attached-elsewhere",
                         "volume {volume} is now attached to instance {user}, which would lose its data; detach it first (rempart \
                          volume detach), or copy the snapshot to new volumes instead (rempart snapshot copy)"
                     )
                 }
                 (_, Some((owner, Some(boot)))) if position == 0 && boot != volume => {
                     let (owner, boot, volume) = (owner.name(), boot.name(), volume.name());
-                    format!(
+                    message!(
+                        "snapshot.boot-volume-changed",
                         "instance {owner} now boots from {boot}, which is not the snapshot's boot volume; set its bootVolume to \
                          {volume} first (rempart edit instance), or copy the snapshot to new volumes instead (rempart snapshot \
                          copy)"
@@ -89,7 +91,8 @@ impl Tx {
                 }
                 (None, Some((owner, _))) => {
                     let (volume, owner) = (volume.name(), owner.name());
-                    format!(
+                    message!(
+                        "snapshot.volume-detached",
                         "volume {volume} is no longer attached to instance {owner}; attach it first (rempart volume attach), or \
                          copy the snapshot to new volumes instead (rempart snapshot copy)"
                     )
@@ -121,12 +124,13 @@ impl Tx {
         check_version(&object, command.if_unmodified_since)?;
         let (urn, state) = (&command.urn, object.status.state);
         let Detail::Snapshot(detail) = &object.detail else {
-            return Err(Refusal::conflict(format!("{urn} is not a snapshot")));
+            return Err(Refusal::conflict(message!("snapshot.not-a-snapshot", "{urn} is not a snapshot")));
         };
         if state != Phase::Active {
             let state_name = format!("{state:?}").to_lowercase();
             let urn = urn.name();
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "snapshot.not-active",
                 "snapshot {urn} is {state_name}; only an active snapshot can be restored"
             )));
         }

@@ -17,8 +17,14 @@ impl SpecRules for SnapshotSpec {
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let why = match (&self.block_storage_ref, &self.instance_ref) {
-            (None, None) => "must specify a volume (blockStorageRef) or an instance (instanceRef)",
-            (Some(_), Some(_)) => "must specify either a volume or an instance, not both",
+            (None, None) => message!(
+                "snapshot.source-required",
+                "must specify a volume (blockStorageRef) or an instance (instanceRef)"
+            ),
+            (Some(_), Some(_)) => message!(
+                "snapshot.volume-and-instance",
+                "must specify either a volume or an instance, not both"
+            ),
             _ => return,
         };
         faults.push(FieldError::new("/spec", why));

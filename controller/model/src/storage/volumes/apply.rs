@@ -48,14 +48,19 @@ impl Tx {
                 && image_detail.download.is_some()
                 && image_detail.running_download().is_none()
             {
-                let why = format!(
+                let why = message!(
+                    "pull.volume",
                     "the download of {} has failed; pull it again, or choose another image",
                     image.urn
                 );
                 return Err(Refusal::conflict_at("/spec/sourceImageRef", why));
             }
             if image_detail.is_incomplete() {
-                let why = format!("{} is not ready; try again when it is active", image.urn);
+                let why = message!(
+                    "resource.incomplete",
+                    "{} is not ready; try again when it is active",
+                    image.urn
+                );
                 return Err(Refusal::conflict_at("/spec/sourceImageRef", why));
             }
             let needed_gb =
@@ -63,7 +68,11 @@ impl Tx {
                     content.virtual_size_bytes.div_ceil(1 << 30)
                 });
             if u64::from(new.size_gb) < needed_gb {
-                let why = format!("the image requires at least {needed_gb} GB; got {} GB", new.size_gb);
+                let why = message!(
+                    "volume.smaller-than-image",
+                    "the image requires at least {needed_gb} GB; got {} GB",
+                    new.size_gb
+                );
                 return Err(Refusal::invalid(vec![FieldError::new("/spec/sizeGB", why)]));
             }
             detail.content.clone_from(&image_detail.content);
@@ -76,7 +85,8 @@ impl Tx {
             if let Some(placement) = detail.work.placement()
                 && !self.has_space(&SpaceRequest::of(detail.pool.as_deref(), more_gb), &placement.host)?
             {
-                let why = format!(
+                let why = message!(
+                    "volume.grow-no-capacity",
                     "not enough free space for another {more_gb} GB where {} is stored; choose a smaller size",
                     object.urn
                 );
@@ -95,21 +105,23 @@ impl Tx {
     pub(crate) fn fill(&mut self, fill: &FillCommand) -> Outcome {
         let mut object = (*self.expect(&fill.urn)?).clone();
         if object.is_deleting() {
-            return Err(Refusal::conflict(format!("{} is being deleted", fill.urn)));
+            return Err(Refusal::conflict(message!("resource.deleting", "{} is being deleted", fill.urn)));
         }
         let Spec::BlockStorage(spec) = &object.spec else {
-            return Err(Refusal::conflict(format!("{} is not a volume", fill.urn)));
+            return Err(Refusal::conflict(message!("volume.not-a-volume", "{} is not a volume", fill.urn)));
         };
         let content = fill.encrypted.as_ref().map_or(&fill.content, |upload| &upload.plaintext);
         let mut faults = Vec::new();
         check_digest(&mut faults, "/sha256", &content.sha256);
         if content.size_bytes == 0 {
-            faults.push(FieldError::new("/sizeBytes", "must not be 0"));
+            faults.push(FieldError::new("/sizeBytes", message!("field.zero", "must not be 0")));
         }
         if content.virtual_size_bytes == 0 || content.virtual_size_bytes > u64::from(spec.size_gb) << 30 {
-            let why = format!(
+            let why = message!(
+                "volume.content-size",
                 "must be between 1 byte and the volume's size of {} GB; got {} bytes",
-                spec.size_gb, content.virtual_size_bytes
+                spec.size_gb,
+                content.virtual_size_bytes
             );
             faults.push(FieldError::new("/virtualSizeBytes", why));
         }
@@ -133,7 +145,8 @@ impl Tx {
             || detail.work.placement().is_some()
             || in_use
         {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "volume.not-blank",
                 "{} already has content or is referenced by another resource; only a new, blank volume accepts an upload",
                 fill.urn
             )));
@@ -233,12 +246,14 @@ impl Tx {
 /// Refuses operations on a volume whose data was missing when the cluster was restored.
 pub(crate) fn check_data_exists(urn: &Urn, volume: &VolumeDetail) -> Result<(), Refusal> {
     if volume.work.observed().failure.as_ref().is_some_and(|failure| failure.reason == NOT_RECOVERED) {
-        return Err(Refusal::conflict(format!(
+        return Err(Refusal::conflict(message!(
+            "failover.volume-unusable",
             "the data of {urn} was lost with its host; delete and recreate the volume"
         )));
     }
     if volume.gone {
-        return Err(Refusal::conflict(format!(
+        return Err(Refusal::conflict(message!(
+            "image.source-lost-recreate",
             "the data of {urn} was missing when the installation was restored from a backup; delete and recreate the volume"
         )));
     }

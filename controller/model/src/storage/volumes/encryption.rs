@@ -55,7 +55,10 @@ pub(crate) fn check(put: &PutCommand, faults: &mut Vec<FieldError>) {
     if let Some(text) =
         put.extensions.get(ENCRYPTION).filter(|text| ![LUKS, CUSTOMER_KEY, "none"].contains(&text.as_str()))
     {
-        let why = format!("must be \"{LUKS}\", \"{CUSTOMER_KEY}\" or \"none\"; got {text:?}");
+        let why = message!(
+            "sku.invalid-encryption",
+            "must be \"{LUKS}\", \"{CUSTOMER_KEY}\" or \"none\"; got {text:?}"
+        );
         faults.push(FieldError::extension(ENCRYPTION, why));
     }
 }

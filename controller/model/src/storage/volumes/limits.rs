@@ -7,6 +7,7 @@ use rempart_api::Kind;
 use rempart_api::storage::{BANDWIDTH, LIMITS, VolumeLimits};
 
 use crate::core::command::PutCommand;
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::refusal::FieldError;
 use crate::core::spec::Spec;
@@ -54,16 +55,19 @@ fn bandwidth(text: &str) -> Option<u32> {
 
 /// Validates the limit extensions of a SKU. Other extensions are free-form operator notes.
 pub(crate) fn check(put: &PutCommand, faults: &mut Vec<FieldError>) {
-    let mut fault = |name: &str, why: String| {
+    let mut fault = |name: &str, why: Message| {
         faults.push(FieldError::extension(name, why));
     };
     if let Some(text) = put.extensions.get(LIMITS).filter(|text| !["on", "off"].contains(&text.as_str())) {
-        fault(LIMITS, format!("must be \"on\" or \"off\"; got {text:?}"));
+        fault(LIMITS, message!("sku.invalid-limits", "must be \"on\" or \"off\"; got {text:?}"));
     }
     if let Some(text) = put.extensions.get(BANDWIDTH).filter(|text| bandwidth(text).is_none()) {
         fault(
             BANDWIDTH,
-            format!("must be an integer between 1 and {MAX_BANDWIDTH} (MB per second); got {text:?}"),
+            message!(
+                "sku.invalid-throughput",
+                "must be an integer between 1 and {MAX_BANDWIDTH} (MB per second); got {text:?}"
+            ),
         );
     }
 }

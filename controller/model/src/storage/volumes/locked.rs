@@ -42,17 +42,19 @@ fn awaited_by_deletion<'a>(state: &'a State, snapshot: &Object) -> Option<&'a Ob
 
 fn request_key_for_deletion(volume: &Object) -> Explanation {
     let name = volume.urn.name();
-    let message = format!(
+    let message = message!(
+        "volume.locked-deletion",
         "Volume {name} is locked, and the deletion waits for your key. Unlock it: rempart volume unlock {name} --key-file FILE"
     );
-    Explanation::new("VolumeLocked", message.clone(), message)
+    Explanation::shared("VolumeLocked", message)
 }
 
 fn request_key(volume: &Object) -> Explanation {
     let name = volume.urn.name();
-    let message = format!(
+    let message = message!(
+        "volume.key-lost",
         "Volume {name} is locked. A running guest keeps its access, but starts, snapshots, backups and moves to another host need \
          your key. Unlock it: rempart volume unlock {name} --key-file FILE"
     );
-    Explanation::new("VolumeLocked", message.clone(), message)
+    Explanation::shared("VolumeLocked", message)
 }

@@ -109,10 +109,11 @@ impl Tx {
     /// Returns whether `host` has the space. Refuses outright if it has no access to a required storage pool.
     pub(crate) fn has_space(&self, space: &SpaceRequest, host: &str) -> Result<bool, Refusal> {
         match space.check_on(&self.state, host) {
-            Err(PlacementRule::Pool) => Err(Refusal::conflict(
+            Err(PlacementRule::Pool) => Err(Refusal::conflict(message!(
+                "volume.storage-unreachable",
                 "the storage behind the volume's SKU is not accessible from the required host; choose another SKU, or contact \
-                 the operator",
-            )),
+                 the operator"
+            ))),
             checked => Ok(checked.is_ok()),
         }
     }

@@ -15,7 +15,8 @@ impl Tx {
         let known =
             if let Detail::Volume(detail) = &volume.detail { detail.customer_key.as_ref() } else { None };
         let Some(known) = known else {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "volume.no-customer-key",
                 "{urn} does not need to be unlocked: its SKU does not use customer-key encryption"
             )));
         };
@@ -23,17 +24,20 @@ impl Tx {
             && self.state.core.version >= ClusterVersion::WITH_SAFE_DRAINS
             && self.state.referrers(urn).any(|user| user.urn.kind() == Kind::Instance);
         if awaits_placement {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "volume.unlock-while-pending",
                 "{urn} is not on a host yet, because its instance is still pending; unlock it once the instance asks for the key"
             )));
         }
         if volume.placement().is_none() || volume.uid != command.uid {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "volume.unlock-before-placement",
                 "{urn} is not on a host yet; attach it to an instance, then unlock it"
             )));
         }
         if !known.recipient.is_empty() && known.recipient != command.key.recipient {
-            let why = format!(
+            let why = message!(
+                "volume.wrong-key",
                 "does not match the key that {urn} was first unlocked with; no other key can unlock it"
             );
             return Err(Refusal::invalid(vec![FieldError::new("/key", why)]));

@@ -55,7 +55,7 @@ fn restored_instance_is_the_same_instance() {
     world.workflow(&db, "delete", json!({})).unwrap();
     world.converge();
     let planned = world.workflow(&db, "restore", json!({"backup": "b"})).unwrap();
-    assert_eq!((identity(&world, &db), planned.warnings), (before, Vec::<String>::new()));
+    assert_eq!((identity(&world, &db), planned.warnings), (before, Vec::new()));
     assert_eq!(names(&world, &nic("db"), Kind::SecurityGroup), ["db"]);
     assert_eq!(world.status(&public_ip("db"))["ipAddress"], address);
     assert!(world.is_gone(&group("default")));

@@ -3,7 +3,7 @@
 use rempart_api::failover::{FailoverStatus, FenceHold, FenceState};
 use rempart_api::fleet::{HostState, HostStatus};
 use rempart_api::installation::{Finding, Urgency};
-use rempart_model::FenceObstacle;
+use rempart_model::{FenceObstacle, Message, message};
 
 use super::{FindingInputs, add_finding, names};
 
@@ -13,8 +13,14 @@ pub(super) fn check(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
             check_fence(host, failover, findings);
         }
         if let Some(trouble) = status.bmc.as_ref().and_then(|bmc| bmc.trouble.as_ref()) {
-            let message = format!("Host {host} cannot be powered off through its BMC: {trouble}.");
-            let next = format!("Check the BMC, or correct its settings: rempart host set-bmc {host} --help");
+            let message = message!(
+                "health.bmc-unusable",
+                "Host {host} cannot be powered off through its BMC: {trouble}."
+            );
+            let next = message!(
+                "health.bmc-unusable-fix",
+                "Check the BMC, or correct its settings: rempart host set-bmc {host} --help"
+            );
             add_finding(findings, Urgency::Soon, "bmc-unusable", message, next);
         }
     }
@@ -22,12 +28,17 @@ pub(super) fn check(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
     for (host, obstacle) in facts.fence_obstacles {
         let (urgency, next) = match obstacle {
             // Its guests still run, so no failover is missing.
-            FenceObstacle::Responds => {
-                (Urgency::Note, "If this persists, check on the host: journalctl -u rempart-agent".to_owned())
-            }
+            FenceObstacle::Responds => (
+                Urgency::Note,
+                message!(
+                    "health.fence-lifting-fix",
+                    "If this persists, check on the host: journalctl -u rempart-agent"
+                ),
+            ),
             _ => (
                 Urgency::Now,
-                format!(
+                message!(
+                    "health.host-fencing-fix",
                     "If this persists, check Ceph, or power the host off and run: rempart host fence {host}"
                 ),
             ),
@@ -35,20 +46,27 @@ pub(super) fn check(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
         add_finding(findings, urgency, "failover-held", obstacle.describe(host), next);
     }
     if !facts.failover.unfenceable_hosts.is_empty() {
-        let message = format!(
+        let message = message!(
+            "health.held-no-address",
             "Hosts without an address of their own in Ceph are not fenced automatically: {}.",
             names(&facts.failover.unfenceable_hosts)
         );
-        let next =
-            "Connect each host to Ceph from its own address, or add its BMC: rempart host set-bmc --help";
+        let next = message!(
+            "health.host-unfenceable-fix",
+            "Connect each host to Ceph from its own address, or add its BMC: rempart host set-bmc --help"
+        );
         add_finding(findings, Urgency::Note, "host-unfenceable", message, next);
     }
     if !facts.failover.uncovered_hosts.is_empty() {
-        let message = format!(
+        let message = message!(
+            "health.no-failover-capacity",
             "If one of these hosts fails, the others lack the capacity to restart all its instances: {}.",
             names(&facts.failover.uncovered_hosts)
         );
-        let next = "Add or uncordon a host in the same zone, with the same storage pools";
+        let next = message!(
+            "health.no-failover-capacity-fix",
+            "Add or uncordon a host in the same zone, with the same storage pools"
+        );
         add_finding(findings, Urgency::Note, "no-failover-capacity", message, next);
     }
 }
@@ -66,40 +84,72 @@ fn check_fence(host: &str, failover: &FailoverStatus, findings: &mut Vec<Finding
         FenceState::Fencing if failover.powering_off => (
             Urgency::Now,
             "host-fenced",
-            format!("Host {host} has failed. Its instances are restarted once its BMC has powered it off."),
-            format!("If this persists, power the host off and run: rempart host fence {host}"),
+            message!(
+                "health.host-powering-off",
+                "Host {host} has failed. Its instances are restarted once its BMC has powered it off."
+            ),
+            message!(
+                "health.host-powering-off-fix",
+                "If this persists, power the host off and run: rempart host fence {host}"
+            ),
         ),
         FenceState::Fencing => (
             Urgency::Now,
             "host-fenced",
-            format!("Host {host} has failed. Its instances are restarted once it is on Ceph's blocklist."),
-            format!("If this persists, check Ceph, or power the host off and run: rempart host fence {host}"),
+            message!(
+                "health.host-fencing",
+                "Host {host} has failed. Its instances are restarted once it is on Ceph's blocklist."
+            ),
+            message!(
+                "health.host-fencing-fix",
+                "If this persists, check Ceph, or power the host off and run: rempart host fence {host}"
+            ),
         ),
         FenceState::Fenced if blocked > 0 => (
             Urgency::Now,
             "failover-blocked",
-            format!(
+            message!(
+                "health.failover-blocked",
                 "The failover of host {host} is blocked. Resources that cannot move: {blocked} of {left}."
             ),
-            format!("For the reasons: rempart host show {host}"),
+            message!("health.drain-blocked-fix", "For the reasons: rempart host show {host}"),
         ),
         FenceState::Fenced if left > 0 => (
             Urgency::Now,
             "host-fenced",
-            format!("Host {host} has failed and is fenced. Resources left on it: {left}."),
-            format!("Repair the host, or preview a recovery: rempart host recover {host} --dry-run"),
+            message!(
+                "health.host-fenced",
+                "Host {host} has failed and is fenced. Resources left on it: {left}."
+            ),
+            message!(
+                "health.host-fenced-fix",
+                "Repair the host, or preview a recovery: rempart host recover {host} --dry-run"
+            ),
         ),
         FenceState::Fenced => (
             Urgency::Soon,
             "host-fenced",
-            format!("Host {host} has failed and is fenced. No resources are left on it."),
-            format!("Repair the host, or remove it: rempart host remove {host}"),
+            message!(
+                "health.host-fenced-empty",
+                "Host {host} has failed and is fenced. No resources are left on it."
+            ),
+            message!(
+                "health.host-fenced-empty-fix",
+                "Repair the host, or remove it: rempart host remove {host}"
+            ),
         ),
         FenceState::Lifting => (
             Urgency::Soon,
             "fence-lifting",
-            format!("Host {host} is back, but still fenced. Stale guests to remove: {}.", failover.evicted),
-            "If this persists, check on the host: journalctl -u rempart-agent".to_owned(),
+            message!(
+                "health.fence-lifting",
+                "Host {host} is back, but still fenced. Stale guests to remove: {}.",
+                failover.evicted
+            ),
+            message!(
+                "health.fence-lifting-fix",
+                "If this persists, check on the host: journalctl -u rempart-agent"
+            ),
         ),
     };
     add_finding(findings, urgency, symptom, message, next);
@@ -107,27 +157,42 @@ fn check_fence(host: &str, failover: &FailoverStatus, findings: &mut Vec<Finding
 
 /// Reports the unreachable hosts whose instances would be restarted, but that are not fenced automatically.
 fn check_holds(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
-    let mut report = |hold, message: fn(&str) -> String| {
+    let mut report = |hold, message: fn(&Message) -> Message| {
         let held = facts.hosts.iter().filter(|(.., status)| {
             status.host_state == HostState::Unreachable
                 && status.failover.as_ref().is_some_and(|failover| failover.hold == Some(hold))
         });
         let hosts: Vec<String> = held.map(|(host, ..)| host.clone()).collect();
         if !hosts.is_empty() {
-            let next = "Check the network. For each host that is powered off: rempart host fence NAME";
+            let next = message!(
+                "health.held-fix",
+                "Check the network. For each host that is powered off: rempart host fence NAME"
+            );
             add_finding(findings, Urgency::Now, "failover-held", message(&names(&hosts)), next);
         }
     };
     report(FenceHold::ManyHostsSilent, |hosts| {
-        format!("Many hosts fell silent together, so these are not fenced automatically: {hosts}.")
+        message!(
+            "health.held-many-silent",
+            "Many hosts fell silent together, so these are not fenced automatically: {hosts}."
+        )
     });
     report(FenceHold::NoOwnAddress, |hosts| {
-        format!("Hosts without an address of their own in Ceph are not fenced automatically: {hosts}.")
+        message!(
+            "health.held-no-address",
+            "Hosts without an address of their own in Ceph are not fenced automatically: {hosts}."
+        )
     });
     report(FenceHold::LiftInterrupted, |hosts| {
-        format!("Hosts that failed again while lifting their fence are not fenced automatically: {hosts}.")
+        message!(
+            "health.held-lift-interrupted",
+            "Hosts that failed again while lifting their fence are not fenced automatically: {hosts}."
+        )
     });
     report(FenceHold::UnseenSinceRestore, |hosts| {
-        format!("Hosts that have not connected since the restore are not fenced automatically: {hosts}.")
+        message!(
+            "health.held-since-restore",
+            "Hosts that have not connected since the restore are not fenced automatically: {hosts}."
+        )
     });
 }

@@ -2,6 +2,7 @@
 
 use rempart_api::gpu::GpuCapacity;
 use rempart_api::installation::{Finding, Urgency};
+use rempart_model::message;
 
 use super::{FindingInputs, add_finding, names};
 
@@ -16,12 +17,19 @@ pub(super) fn check(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
         }
     }
     if !short.is_empty() {
-        let message =
-            format!("Instances have reserved more GPUs than are usable on these hosts: {}.", names(&short));
+        let message = message!(
+            "health.gpus-short",
+            "Instances have reserved more GPUs than are usable on these hosts: {}.",
+            names(&short)
+        );
         add_finding(findings, Urgency::Now, "gpu", message, "rempart fleet gpus");
     }
     if !degraded.is_empty() {
-        let message = format!("GPUs are quarantined or unavailable on these hosts: {}.", names(&degraded));
+        let message = message!(
+            "health.gpus-unusable",
+            "GPUs are quarantined or unavailable on these hosts: {}.",
+            names(&degraded)
+        );
         add_finding(findings, Urgency::Soon, "gpu", message, "rempart fleet gpus");
     }
 }

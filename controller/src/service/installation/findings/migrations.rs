@@ -3,6 +3,7 @@
 use rempart_api::installation::{Finding, OverdueResource, Urgency};
 use rempart_api::migration::{DrainItemState, DrainStatus};
 use rempart_api::{Kind, Urn};
+use rempart_model::message;
 
 use super::{FindingInputs, add_finding, age, names};
 
@@ -13,19 +14,23 @@ pub(super) fn check_drains(facts: &FindingInputs<'_>, findings: &mut Vec<Finding
         let DrainStatus { running, settled, .. } = drain;
         if !settled {
             let (age, left) = (age(drain.since, facts.now), drain.remaining.len());
-            let message = format!("Host {host} has been draining for {age}. Resources left: {left}.");
-            let next = "Follow the progress with rempart migration list";
+            let message = message!(
+                "health.draining",
+                "Host {host} has been draining for {age}. Resources left: {left}."
+            );
+            let next = message!("health.draining-fix", "Follow the progress with rempart migration list");
             add_finding(findings, Urgency::Note, "host-draining", message, next);
         } else if *running == 0 {
-            let message = format!("Host {host} is drained and runs no guests.");
-            let next = format!("After its maintenance: rempart host uncordon {host}");
+            let message = message!("health.drained", "Host {host} is drained and runs no guests.");
+            let next = message!("health.drained-fix", "After its maintenance: rempart host uncordon {host}");
             add_finding(findings, Urgency::Note, "host-draining", message, next);
         } else {
             let blocked = drain.remaining.iter().filter(|item| item.state == DrainItemState::Blocked).count();
-            let message = format!(
+            let message = message!(
+                "health.drain-blocked",
                 "The drain of host {host} is blocked. Resources that cannot move: {blocked}. Running guests: {running}."
             );
-            let next = format!("For the reasons: rempart host show {host}");
+            let next = message!("health.drain-blocked-fix", "For the reasons: rempart host show {host}");
             add_finding(findings, Urgency::Soon, "drain-blocked", message, next);
         }
     }
@@ -35,8 +40,10 @@ pub(super) fn check_drains(facts: &FindingInputs<'_>, findings: &mut Vec<Finding
 pub(super) fn check_deadlines(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
     let stuck: Vec<String> = facts.overdue.iter().filter_map(migration_name).collect();
     if !stuck.is_empty() {
-        let message = format!("Migrations past their deadline: {}.", names(&stuck));
-        let next = "Run rempart explain migration NAME for the cause";
+        let message =
+            message!("health.migrations-stuck", "Migrations past their deadline: {}.", names(&stuck));
+        let next =
+            message!("health.migrations-stuck-fix", "Run rempart explain migration NAME for the cause");
         add_finding(findings, Urgency::Soon, "migration-stuck", message, next);
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::installation::{Finding, Urgency};
+use rempart_model::message;
 
 use super::{FindingInputs, add_finding, names};
 
@@ -16,7 +17,11 @@ pub(super) fn check(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
         host.problems.iter().for_each(|problem| affected.entry(problem).or_default().push(host.name.clone()));
     }
     for (problem, hosts) in affected {
-        let message = format!("Guests may have no internet access on these hosts: {}.", names(&hosts));
+        let message = message!(
+            "health.no-internet-access",
+            "Guests may have no internet access on these hosts: {}.",
+            names(&hosts)
+        );
         add_finding(findings, Urgency::Soon, "no-internet-access", message, problem);
     }
     report_failed_checks(facts, findings);
@@ -29,7 +34,8 @@ pub(super) fn check(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
         .map(|host| host.name.clone())
         .collect();
     if !pinned.is_empty() {
-        let message = format!(
+        let message = message!(
+            "health.pinned-instances",
             "Instances with routed public addresses cannot fail over from these hosts: {}.",
             names(&pinned)
         );
@@ -38,7 +44,10 @@ pub(super) fn check(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
             Urgency::Note,
             "pinned-instances",
             message,
-            "If such a host fails, route its blocks to another host, or have the addresses detached.",
+            message!(
+                "health.pinned-instances-fix",
+                "If such a host fails, route its blocks to another host, or have the addresses detached."
+            ),
         );
     }
 }
@@ -54,9 +63,14 @@ fn report_failed_checks(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) 
     }
     for (fault, (hosts, peers)) in failed {
         let message = match Vec::from_iter(peers).as_slice() {
-            [] => format!("The last network check failed on {}.", names(&hosts)),
+            [] => message!("health.check-failed", "The last network check failed on {}.", names(&hosts)),
             peers => {
-                format!("The last network check failed on paths from {} to {}.", names(&hosts), names(peers))
+                message!(
+                    "health.check-paths",
+                    "The last network check failed on paths from {} to {}.",
+                    names(&hosts),
+                    names(peers)
+                )
             }
         };
         add_finding(
@@ -64,30 +78,37 @@ fn report_failed_checks(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) 
             Urgency::Soon,
             "network-check-failed",
             message,
-            format!("{fault} Then run: rempart host check"),
+            message!("health.check-fix", "{fault} Then run: rempart host check"),
         );
     }
 }
 
 /// Reports the routes that drop their packets. They are only notes: a tenant who stops a VPN must not fail the operator's monitoring.
 fn report_pending_routes(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
-    let next = "Have its tenant start or create the target, or remove the route";
+    let next = message!(
+        "health.pending-route-fix",
+        "Have its tenant start or create the target, or remove the route"
+    );
     let mut routes = facts
         .pending_routes
         .iter()
         .flat_map(|(table, routes)| routes.iter().map(move |route| (table, route)));
     for (table, (destination, why)) in routes.by_ref().take(MAX_ROUTES_LISTED) {
-        let message = format!("The route to {destination} in {table} drops its packets, because {why}.");
-        add_finding(findings, Urgency::Note, "pending-routes", message, next);
+        let message = message!(
+            "health.pending-route",
+            "The route to {destination} in {table} drops its packets, because {why}."
+        );
+        add_finding(findings, Urgency::Note, "pending-routes", message, &next);
     }
     if let more @ 1.. = routes.count() {
-        let message = format!("Further routes that drop their packets: {more}.");
+        let message =
+            message!("health.pending-routes-more", "Further routes that drop their packets: {more}.");
         add_finding(
             findings,
             Urgency::Note,
             "pending-routes",
             message,
-            "Tenants see theirs with rempart network routes",
+            message!("health.pending-routes-more-fix", "Tenants see theirs with rempart network routes"),
         );
     }
 }

@@ -1,4 +1,7 @@
-use rempart_api::cluster::{CertificateReport, MachineReport, ReplicaSpec, ReplicaStatus, StateDigest};
+use rempart_api::cluster::{
+    CertificateReport, CertificateUse, MachineReport, Replica, ReplicaReport, ReplicaRole, ReplicaSpec,
+    ReplicaStatus, StateDigest,
+};
 use rempart_api::failover::{FailoverCapacity, FailoverItem, FailoverStatus, FenceHold, FenceState};
 use rempart_api::fleet::{CephHealth, CephState, HostPool, HostReport, HostResources, HostStatus};
 use rempart_api::migration::{DrainFallback, DrainItem, DrainItemState, DrainStatus};
@@ -115,7 +118,7 @@ impl Fixture {
         collect(&FindingInputs {
             pending_routes: &[(
                 &table,
-                vec![("10.9.0.0/16", "instance vpn is stopped".to_owned()); self.pending_routes],
+                vec![("10.9.0.0/16", "instance vpn is stopped".into()); self.pending_routes],
             )],
             network: &Default::default(),
             pools: &self.pools,

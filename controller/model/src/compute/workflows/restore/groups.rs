@@ -79,7 +79,10 @@ impl<'a> RestoredGroups<'a> {
     pub(super) fn closed(&self, planner: &mut Planner<'_>) -> Result<Urn, Refusal> {
         let group = planner.free_name(&self.own("restored"));
         planner.create(planner.put(&group, &json!({}))?, Some(&workspace_of(&group)))?;
-        planner.warn(format!("the backup holds no firewall rules for {group}, so it allows no traffic; add the rules that you need"));
+        planner.warn(message!(
+            "workflow.closed-group",
+            "the backup holds no firewall rules for {group}, so it allows no traffic; add the rules that you need"
+        ));
         Ok(group)
     }
 
@@ -120,12 +123,14 @@ impl<'a> RestoredGroups<'a> {
         }
         if !missing.is_empty() {
             let names = list_names(missing.into_iter());
-            planner.warn(format!(
+            planner.warn(message!(
+                "workflow.rules-omitted",
                 "{group} omits rules for peers that do not exist here ({names}); check its rules"
             ));
         }
         if saved.len() > MAX_RULES {
-            planner.warn(format!(
+            planner.warn(message!(
+                "workflow.rules-truncated",
                 "{group} has only the first {MAX_RULES} rules of the original; check its rules"
             ));
         }

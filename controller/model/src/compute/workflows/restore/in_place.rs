@@ -39,7 +39,13 @@ impl Planner<'_> {
         if [&request.sku, &request.volume_sku, &request.zone].into_iter().any(Option::is_some)
             || request.network != NetworkOptions::default()
         {
-            return Err(invalid("/inPlace", "cannot be combined with another SKU, zone or network"));
+            return Err(invalid(
+                "/inPlace",
+                message!(
+                    "restore.in-place-with-options",
+                    "cannot be combined with another SKU, zone or network"
+                ),
+            ));
         }
         let (instance, state) = (self.existing(urn)?, self.state().clone());
         instance.check_not_protected()?;
@@ -66,7 +72,8 @@ impl Planner<'_> {
                 }
             };
             if disk.customer_key.is_some() {
-                self.warn(format!(
+                self.warn(message!(
+                    "restore.volume-locked",
                     "{} is locked, so the guest starts again only after you unlock it",
                     new.volume
                 ));
@@ -74,17 +81,20 @@ impl Planner<'_> {
             restored.push(new);
         }
         if restored.len() + unmatched.len() > MAX_VOLUMES {
-            return Err(Refusal::conflict(format!(
+            return Err(Refusal::conflict(message!(
+                "restore.too-many-volumes",
                 "{urn} would have too many volumes; detach those that are not in the backup"
             )));
         }
         for earlier in self.replaced_earlier(&instance) {
-            self.warn(format!(
+            self.warn(message!(
+                "restore.earlier-volume-kept",
                 "{earlier} has the data from before an unfinished rebuild or restore, and is kept"
             ));
         }
         for volume in unmatched {
-            self.warn(format!(
+            self.warn(message!(
+                "restore.volume-not-in-backup",
                 "{} is not in the backup, and stays attached with its present data",
                 volume.urn
             ));
@@ -123,12 +133,19 @@ impl Planner<'_> {
             backup.created_at <= instance.created_at && (boot_copy == Some(0) || has_instance_id);
         let why = match boot_copy {
             _ if detail.broken || self.state().get(&detail.target_urn()).is_none() => {
-                format!("{name} is damaged, or its target was deleted; choose another backup")
+                message!(
+                    "restore.backup-damaged",
+                    "{name} is damaged, or its target was deleted; choose another backup"
+                )
             }
             _ if !is_original && !is_ancestor => {
-                format!("{name} was not taken from {urn}; restore it as a new instance instead")
+                message!(
+                    "restore.other-instance",
+                    "{name} was not taken from {urn}; restore it as a new instance instead"
+                )
             }
-            Some(position @ 1..) => format!(
+            Some(position @ 1..) => message!(
+                "restore.boot-serial-in-use",
                 "{} has the disk serial of the backup's boot volume; detach it first",
                 volumes[position].urn
             ),

@@ -86,7 +86,8 @@ impl Planner<'_> {
         let mut access = self.state().internet_access(&*self.existing(&subnet)?);
         access.destinations.retain(|block| block != NOWHERE);
         if options.name.is_none() && access.exceeds(&saved.internet) {
-            self.warn(format!(
+            self.warn(message!(
+                "workflow.wider-access",
                 "{subnet} has more internet access than the original subnet had; check its routes and gateway"
             ));
         }
@@ -103,7 +104,8 @@ impl Planner<'_> {
         let nic = self.free_name(&instance.sibling(Kind::Nic, &target.rename(saved.urn.name())));
         let addresses = self.free_addresses(&subnet, &saved.addresses);
         if addresses != saved.addresses {
-            self.warn(format!(
+            self.warn(message!(
+                "workflow.new-addresses",
                 "{nic} gets new private addresses, because the original ones are not free in its subnet"
             ));
         }
@@ -206,7 +208,8 @@ impl Planner<'_> {
         });
         let created = created.ok().map(|()| urn);
         if created.is_none() {
-            self.warn(format!(
+            self.warn(message!(
+                "workflow.public-address-taken",
                 "{instance} does not get the public address {}, which is not available",
                 saved.address
             ));

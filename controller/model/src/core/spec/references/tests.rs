@@ -16,7 +16,7 @@ fn faults(world: &mut World, urn: &Urn, spec: Value) -> (Vec<String>, String) {
         Err(refusal) => {
             assert_eq!(refusal.class, RefusalClass::Invalid);
             assert!(refusal.detail.len() < 600, "{}", refusal.detail);
-            (refusal.sources.into_iter().map(|source| source.pointer).collect(), refusal.detail)
+            (refusal.sources.into_iter().map(|source| source.pointer).collect(), refusal.detail.into())
         }
     }
 }

@@ -9,7 +9,7 @@ impl World {
     }
 
     fn host_message(&self) -> String {
-        self.explanation(&Urn::global(Kind::Host, "h1")).map(|why| why.operator).unwrap_or_default()
+        self.explanation(&Urn::global(Kind::Host, "h1")).map(|why| why.operator.into()).unwrap_or_default()
     }
 }
 

@@ -38,7 +38,8 @@ pub(super) fn check_backend(faults: &mut Vec<FieldError>, backend: Backend<'_>) 
         check_count(faults, &pointer, labels.len(), 0, MAX_LABELS);
         let is_long = |text: &String| text.chars().count() > MAX_LABEL_LENGTH;
         if labels.iter().any(|(key, value)| key.is_empty() || is_long(key) || is_long(value)) {
-            let why = format!(
+            let why = message!(
+                "balancer.label-length",
                 "keys must have 1 to {MAX_LABEL_LENGTH} characters, and values at most {MAX_LABEL_LENGTH}"
             );
             faults.push(FieldError::new(pointer, why));
@@ -60,7 +61,8 @@ fn check_path(faults: &mut Vec<FieldError>, pointer: String, path: Option<&str>)
             && path.bytes().all(|byte| byte.is_ascii_graphic())
     };
     if !path.is_none_or(is_path) {
-        let why = format!(
+        let why = message!(
+            "balancer.check-path",
             "must begin with / and have at most {MAX_PATH_LENGTH} characters; percent-encode spaces and characters outside ASCII"
         );
         faults.push(FieldError::new(pointer, why));
@@ -78,25 +80,32 @@ fn check_protocols(
     Backend { frontend, target, .. }: Backend<'_>,
 ) {
     let (check, has_tls) = (target.health_check.as_ref(), target.tls == Some(true));
-    let needs_http = "needs a port with the protocol http or https";
+    let needs_http = message!("balancer.needs-http", "needs a port with the protocol http or https");
     for (field, is_faulty, why) in [
-        ("tls", has_tls && frontend.http.is_none(), needs_http),
+        ("tls", has_tls && frontend.http.is_none(), needs_http.clone()),
         ("http2", target.http2 == Some(true) && frontend.http.is_none(), needs_http),
         (
             "leastConnections",
             target.least_connections == Some(true) && !frontend.is_proxied(),
-            "needs a port with HTTP, HTTPS or the PROXY protocol",
+            message!("balancer.needs-proxy", "needs a port with HTTP, HTTPS or the PROXY protocol"),
         ),
-        ("tlsServerName", target.tls_server_name.is_some() && !has_tls, "needs TLS towards the members"),
+        (
+            "tlsServerName",
+            target.tls_server_name.is_some() && !has_tls,
+            message!("balancer.needs-member-tls", "needs TLS towards the members"),
+        ),
         (
             "tlsServerName",
             target.tls_server_name.is_none() && target.tls_ca_certificate.is_some(),
-            "is required to verify the members; give a name that their certificates have",
+            message!(
+                "balancer.needs-server-name",
+                "is required to verify the members; give a name that their certificates have"
+            ),
         ),
         (
             "healthCheck/host",
             check.is_some_and(|check| check.host.is_some() && check.path.is_none()),
-            "needs a health check with a path",
+            message!("balancer.needs-check-path", "needs a health check with a path"),
         ),
     ] {
         faults.extend(is_faulty.then(|| FieldError::new(format!("{pointer}/{field}"), why)));
@@ -116,11 +125,14 @@ fn check_route(faults: &mut Vec<FieldError>, pointer: &str, route: &HttpRoute, b
     let (name, earlier) =
         (route.name(), &backend.frontend.routes()[..backend.position.1.unwrap_or_default()]);
     let why = if name.is_empty() {
-        "a route needs a host name, or a path other than /"
+        message!("balancer.route-empty", "a route needs a host name, or a path other than /")
     } else if route.pattern().1.contains(['*', '?', '#']) {
-        "a route's path cannot contain *, ? or #; /api already matches everything below it"
+        message!(
+            "balancer.route-path",
+            "a route's path cannot contain *, ? or #; /api already matches everything below it"
+        )
     } else if earlier.iter().any(|other| other.name() == name) {
-        "the port already has a route for this host name and path"
+        message!("balancer.route-taken", "the port already has a route for this host name and path")
     } else {
         return;
     };
@@ -134,7 +146,10 @@ pub(super) fn check_proxy(
     spec: &LoadBalancerSpec,
 ) {
     if frontend.is_proxied() && frontend.protocol != FrontendProtocol::Tcp {
-        let why = "must be tcp for HTTP and for the PROXY protocol; give UDP a frontend of its own";
+        let why = message!(
+            "balancer.proxy-needs-tcp",
+            "must be tcp for HTTP and for the PROXY protocol; give UDP a frontend of its own"
+        );
         faults.push(FieldError::new(format!("{pointer}/protocol"), why));
     }
     check_count(faults, &format!("{pointer}/http/routes"), frontend.routes().len(), 0, MAX_ROUTES);
@@ -149,7 +164,8 @@ pub(super) fn check_proxy(
         );
     }
     if frontend.redirects() && (certificates.is_some() || spec.https_port().is_none()) {
-        let why = format!(
+        let why = message!(
+            "balancer.redirect-target",
             "port {} can redirect only from HTTP to an HTTPS port; add one, or turn the redirect off",
             frontend.port
         );

@@ -190,10 +190,10 @@ fn a_member_that_does_not_admit_the_proxy_causes_a_warning() {
     let source = addresses(&world, &["web-lb"])[0];
     let closed =
         format!("the security groups of a do not admit the load balancer; allow TCP port 8080 from {source}");
-    assert!(warnings(&mut world, true).contains(&closed));
+    assert!(warnings(&mut world, true).contains(&closed.as_str().into()));
     assert_eq!(reason(&world, &balancer()), "MemberClosed");
     assert_eq!(frontends(&world)[0].backend.members.len(), 2, "one address of each member");
-    assert!(!warnings(&mut world, false).contains(&closed));
+    assert!(!warnings(&mut world, false).contains(&closed.as_str().into()));
 }
 
 #[test]

@@ -47,7 +47,10 @@ impl Planner<'_> {
     fn admit(&mut self, object: &Object, mut ports: BTreeSet<i64>) -> Result<(), Refusal> {
         let (state, urn) = (self.state().clone(), &object.urn);
         let balancer = state.balancer(object).filter(|balancer| balancer.spec.has_proxy()).ok_or_else(|| {
-            invalid("/admit", "needs a port with HTTP, HTTPS or the PROXY protocol; on other ports, the members must admit the clients themselves")
+            invalid("/admit", message!(
+                "balancer.admission-needs-proxy",
+                "needs a port with HTTP, HTTPS or the PROXY protocol; on other ports, the members must admit the clients themselves"
+            ))
         })?;
         let proxied =
             backends(balancer.spec).filter(|own| own.frontend.is_proxied() && !own.frontend.redirects());

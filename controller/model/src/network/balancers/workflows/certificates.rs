@@ -20,7 +20,10 @@ impl Planner<'_> {
         request: &ConfigureBalancer,
     ) -> Result<(), Refusal> {
         if request.certificates.is_some() && spec.https_port().is_none() {
-            return Err(invalid("/certificates", "needs a port with the protocol https"));
+            return Err(invalid(
+                "/certificates",
+                message!("balancer.needs-https", "needs a port with the protocol https"),
+            ));
         }
         let before = self.automatic_certificates(urn, spec);
         let mut listed: Vec<Reference> = Vec::new();
@@ -46,12 +49,18 @@ impl Planner<'_> {
             if references.is_empty() {
                 return Err(invalid(
                     "/certificates",
-                    "an HTTPS port needs a certificate; name one, or give a domain for an automatic one",
+                    message!(
+                        "balancer.needs-certificate",
+                        "an HTTPS port needs a certificate; name one, or give a domain for an automatic one"
+                    ),
                 ));
             }
         }
         for name in before.difference(&self.automatic_certificates(urn, spec)) {
-            self.warn(format!("the automatic certificate {name} is no longer served; to keep it, list it with the other certificates"));
+            self.warn(message!(
+                "balancer.certificate-dropped",
+                "the automatic certificate {name} is no longer served; to keep it, list it with the other certificates"
+            ));
         }
         Ok(())
     }

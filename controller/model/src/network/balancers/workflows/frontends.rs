@@ -33,7 +33,7 @@ pub(super) fn edit_ports(spec: &mut LoadBalancerSpec, request: &ConfigureBalance
         if !spec.frontends.iter().any(|frontend| frontend.port == *port) {
             return Err(invalid(
                 &format!("/removePorts/{position}"),
-                format!("the load balancer has no port {port}"),
+                message!("balancer.no-such-port", "the load balancer has no port {port}"),
             ));
         }
     }
@@ -58,7 +58,10 @@ pub(super) fn edit_ports(spec: &mut LoadBalancerSpec, request: &ConfigureBalance
     if spec.frontends.is_empty() {
         return Err(invalid(
             "/removePorts/0",
-            "the last port cannot be removed; add another, or delete the load balancer",
+            message!(
+                "balancer.last-port",
+                "the last port cannot be removed; add another, or delete the load balancer"
+            ),
         ));
     }
     Ok(())
@@ -110,7 +113,10 @@ pub(super) fn edit_proxy(spec: &mut LoadBalancerSpec, request: &ConfigureBalance
         ("/idleTimeout", request.idle_timeout.is_some()),
     ] {
         if is_given && !has_http {
-            return Err(invalid(pointer, "needs a port with the protocol http or https"));
+            return Err(invalid(
+                pointer,
+                message!("balancer.needs-http", "needs a port with the protocol http or https"),
+            ));
         }
     }
     if request.proxy_protocol == Some(true)
@@ -118,7 +124,10 @@ pub(super) fn edit_proxy(spec: &mut LoadBalancerSpec, request: &ConfigureBalance
     {
         return Err(invalid(
             "/proxyProtocol",
-            "needs a port with the protocol tcp; HTTP ports pass the client's address in X-Forwarded-For",
+            message!(
+                "balancer.needs-tcp",
+                "needs a port with the protocol tcp; HTTP ports pass the client's address in X-Forwarded-For"
+            ),
         ));
     }
     for frontend in &mut spec.frontends {
@@ -142,14 +151,18 @@ fn edit_port_80(spec: &mut LoadBalancerSpec, request: &ConfigureBalancer) -> Res
     if redirects == Some(true) || request.domains.is_some() {
         let pointer = if request.domains.is_some() { "/domains" } else { "/redirectToHttps" };
         let https = spec.frontends.iter().find(|frontend| frontend.mode() == PortMode::Https);
-        let mut plain =
-            https.cloned().ok_or_else(|| invalid(pointer, "needs a port with the protocol https"))?;
+        let mut plain = https.cloned().ok_or_else(|| {
+            invalid(pointer, message!("balancer.needs-https", "needs a port with the protocol https"))
+        })?;
         match spec.frontends.iter().find(|frontend| is_port_80(frontend)).map(Frontend::mode) {
             Some(PortMode::Http) => {}
             Some(_) => {
                 return Err(invalid(
                     pointer,
-                    "needs port 80 for HTTP; change its protocol to http, or remove it",
+                    message!(
+                        "balancer.needs-port-80",
+                        "needs port 80 for HTTP; change its protocol to http, or remove it"
+                    ),
                 ));
             }
             None => {
@@ -200,7 +213,10 @@ pub(super) fn edit_checks(frontends: &mut [Frontend], change: &HealthCheckChange
     if change.off || change.port == Some(0) || frontends.iter().any(is_checked) {
         return Ok(());
     }
-    Err(invalid("/healthCheck/port", "a load balancer with only UDP ports needs a TCP port to check"))
+    Err(invalid(
+        "/healthCheck/port",
+        message!("balancer.udp-check", "a load balancer with only UDP ports needs a TCP port to check"),
+    ))
 }
 
 fn edit_check(frontend: &mut Frontend, change: &HealthCheckChange) {

@@ -31,7 +31,7 @@ impl Planner<'_> {
         };
         let Some(route) = request.route.as_deref().map(parse_route) else {
             if request.add_route || request.target_port.is_some() {
-                return Err(invalid("/route", "is required"));
+                return Err(invalid("/route", message!("field.required", "is required")));
             }
             return edit(&mut spec.frontends);
         };
@@ -69,7 +69,10 @@ impl Planner<'_> {
                 |nic: &Urn| self.state().get(nic).and_then(|nic| network_of(nic)).as_ref() == Some(network);
             let nic = self.nics_named(urn, &pointer, name)?.into_iter().find(is_inside);
             added.push(nic.ok_or_else(|| {
-                invalid(&pointer, format!("{name} has no NIC in network {}", network.name()))
+                invalid(
+                    &pointer,
+                    message!("balancer.member-elsewhere", "{name} has no NIC in network {}", network.name()),
+                )
             })?);
         }
         let target = |member: &Reference| self.state().resolve(member, Kind::Nic, urn).ok();
@@ -84,7 +87,8 @@ impl Planner<'_> {
             let same_name = named(urn, Kind::Nic, &pointer, name)?;
             let nics = self.nics_named(urn, &pointer, name).unwrap_or_else(|_| vec![same_name]);
             if !nics.iter().any(|nic| listed.contains(nic)) {
-                let why = format!(
+                let why = message!(
+                    "balancer.not-listed",
                     "{name} is not a listed member; if a label selects it, remove that label from the instance"
                 );
                 return Err(invalid(&pointer, why));
@@ -122,13 +126,23 @@ pub(super) fn parse_route(text: &str) -> HttpRoute {
 }
 
 fn no_route(pointer: &str, name: &str) -> Refusal {
-    invalid(pointer, format!("the load balancer has no route {}", rempart_api::abridge::value(name)))
+    invalid(
+        pointer,
+        message!(
+            "balancer.no-such-route",
+            "the load balancer has no route {}",
+            rempart_api::abridge::value(name)
+        ),
+    )
 }
 
 /// Gives every HTTP and HTTPS port a route without members, unless it has that route.
 fn add_route(spec: &mut LoadBalancerSpec, route: &HttpRoute) -> Result<(), Refusal> {
     if spec.frontends.iter().all(|frontend| frontend.http.is_none()) {
-        return Err(invalid("/route", "needs a port with the protocol http or https"));
+        return Err(invalid(
+            "/route",
+            message!("balancer.needs-http", "needs a port with the protocol http or https"),
+        ));
     }
     for frontend in
         spec.frontends.iter_mut().filter(|own| own.routes().iter().all(|own| own.name() != route.name()))

@@ -67,7 +67,10 @@ impl Planner<'_> {
         self.changes
             .extend(released.map(|backup| Change::new(ChangeAction::Delete, (*backup).clone(), None)));
         if self.changes.len() > listed && new.grace_end.is_some() {
-            self.warn(format!("the backups that {schedule} releases are deleted in {GRACE_DAYS} days, unless you extend its retention again"));
+            self.warn(message!(
+                "schedule.releases-backups",
+                "the backups that {schedule} releases are deleted in {GRACE_DAYS} days, unless you extend its retention again"
+            ));
         }
     }
 }
