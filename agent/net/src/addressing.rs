@@ -3,6 +3,9 @@
 //! Forwarding does not depend on this. While the agent is down, new guests get no address, and running guests are unaffected for
 //! half a lease.
 
+mod dns;
+mod responders;
+
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
@@ -21,12 +24,11 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use uuid::Uuid;
 
-use crate::dns;
 use crate::error::{Error, ErrorContext as _};
 use crate::kernel::links::with_links;
 use crate::kernel::namespace::in_namespace;
 use crate::network::Network;
-use crate::responders::{dhcp4, dhcp6, router};
+use responders::{dhcp4, dhcp6, router};
 
 /// All DHCPv6 servers on a link.
 const ALL_DHCP_SERVERS: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 1, 2);
@@ -121,7 +123,8 @@ impl AddressServers {
     ) -> Result<(), Error> {
         let action = || format!("start the DHCP server in network {}", network.uid);
         let taps = in_namespace(path, || {
-            let index = |nic: &crate::LocalNic, links: &BTreeMap<String, crate::kernel::links::Link>| {
+            let index = |nic: &crate::network::LocalNic,
+                         links: &BTreeMap<String, crate::kernel::links::Link>| {
                 links.get(&nic.tap()).map(|link| (link.index, nic.uid))
             };
             with_links(|_, links| Ok(network.nics.iter().filter_map(|nic| index(nic, links)).collect()))

@@ -3,6 +3,12 @@
 //! Every operation is idempotent. Differences are applied in place, so unrelated traffic is not interrupted. Firewall rules are
 //! installed before devices and routes, so no path is ever open unfiltered.
 
+pub(crate) mod check;
+mod connect;
+mod fronts;
+mod public_addresses;
+pub(crate) mod traffic;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
@@ -13,30 +19,31 @@ use tokio::runtime::Handle;
 use uuid::Uuid;
 
 use crate::addressing::AddressServers;
-use crate::balancing::fronts;
-use crate::balancing::health::{HealthMonitor, HealthResults};
+use crate::balancing::health::HealthMonitor;
 use crate::balancing::in_service::MembersInService;
-use crate::edge::{Edge, ProviderConfig, WAN, advertised_resolver};
+use crate::connections::transfer;
+use crate::edge::Edge;
 use crate::error::{Error, ErrorContext as _};
-use crate::kernel::connections::transfer::{self, TrackedConnection};
+use crate::firewall;
+use crate::host::HostConfig;
+use crate::host::policy::{HostPolicy, SharedPolicy};
+use crate::kernel::connections::entries::TrackedConnection;
 use crate::kernel::links::{self, Link, LinkSettings, Tunnel, with_links};
 use crate::kernel::namespace::{Namespace, in_namespace, sysctl};
 use crate::kernel::netlink::Netlink;
 use crate::kernel::nft::InstalledRulesets;
 use crate::kernel::tables::ForwardingTables;
 use crate::kernel::{connections, marked_routes, rates};
+use crate::network::health::HealthResults;
+use crate::network::mac::Mac;
+use crate::network::reserved::{FRONT_PREFIX, LOOPBACK, TAP_PREFIX, TUNNEL, WAN, advertised_resolver};
 use crate::network::{Network, tap};
-use crate::policy::{HostPolicy, SharedPolicy};
 use crate::proxy::Proxies;
 use crate::routers::RouteTables;
-use crate::routing::{self, LOOPBACK, TUNNEL};
-use crate::survey::HostSurvey;
+use crate::routing::{self};
 use crate::tunnels::TunnelFilter;
-use crate::uplink::{Uplink, UplinkConfig};
-use crate::{Mac, firewall};
-
-/// Name prefix of tap devices.
-pub(crate) const TAP_PREFIX: &str = "nic";
+use crate::uplink::Uplink;
+use crate::uplink::survey::HostSurvey;
 
 /// Enables forwarding, and proxy ARP for any address that has a route. Firewall rules check source addresses.
 const SYSCTLS: [(&str, &str); 9] = [
@@ -52,38 +59,18 @@ const SYSCTLS: [(&str, &str); 9] = [
     ("ipv6/ip_nonlocal_bind", "1"),
 ];
 
-/// Host-specific configuration.
-#[derive(Debug, Clone)]
-pub struct HostConfig {
-    /// Name prefix of the host's namespaces. Hosts that share a kernel need different prefixes.
-    pub name: String,
-    /// The host's own network namespace, where taps appear and tunnels start: `/proc/self/ns/net`, if the agent is in it.
-    pub namespace: PathBuf,
-    /// PID of the process in whose mount namespace the network namespaces are pinned, so that they outlive the agent. Normally 1,
-    /// unless the agent's own mount namespace is used.
-    pub mounts_of: u32,
-    /// The address to which other hosts send tunnel packets.
-    pub tunnel_address: IpAddr,
-    /// Directory for the record of installed rules. It must be cleared at boot, like `/run/rempart/networks`.
-    pub rulesets_dir: PathBuf,
-    /// The provider network, if this host has an interface to it.
-    pub provider: Option<ProviderConfig>,
-    /// The settings for guests that use the host's own uplink instead.
-    pub uplink: UplinkConfig,
-}
-
 /// The networks of a host. Calls for the same network must not overlap.
 #[derive(Debug, Clone)]
 pub struct DataPlane {
-    pub(crate) host: HostConfig,
-    pub(crate) rulesets: InstalledRulesets,
-    pub(crate) edge: Option<Edge>,
-    pub(crate) uplink: Uplink,
+    host: HostConfig,
+    rulesets: InstalledRulesets,
+    edge: Option<Edge>,
+    uplink: Uplink,
     policy: SharedPolicy,
     addressing: AddressServers,
-    pub(crate) health: HealthMonitor,
-    pub(crate) proxies: Proxies,
-    pub(crate) tunnels: TunnelFilter,
+    health: HealthMonitor,
+    proxies: Proxies,
+    tunnels: TunnelFilter,
 }
 
 impl DataPlane {
@@ -360,7 +347,7 @@ impl DataPlane {
                     LOOPBACK => (None, link.settings.mtu),
                     TUNNEL => (Some(tunnel), network.mtu),
                     WAN => (None, network.mtu),
-                    front if front.starts_with(fronts::DEVICE_PREFIX) => (None, network.mtu),
+                    front if front.starts_with(FRONT_PREFIX) => (None, network.mtu),
                     tap if network.nics.iter().any(|nic| nic.tap() == tap) => {
                         // Send proxy ARP replies without delay.
                         std::fs::write(format!("/proc/sys/net/ipv4/neigh/{tap}/proxy_delay"), "0")?;

@@ -19,30 +19,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use ipnet::IpNet;
 
-use crate::data_plane::HostConfig;
 use crate::error::{Error, ErrorContext as _};
 use crate::firewall::external;
+use crate::host::policy::SharedPolicy;
+use crate::host::{HostConfig, ProviderConfig};
 use crate::kernel::links::{self, Link, LinkSettings, with_links};
 use crate::kernel::namespace::{Namespace, in_namespace, sysctl};
 use crate::kernel::netlink::Netlink;
 use crate::kernel::nft::InstalledRulesets;
 use crate::kernel::tables::{ForwardingTables, NextHop};
-use crate::mac::{Mac, VethEnd};
+use crate::network::mac::{Mac, VethEnd};
+use crate::network::reserved::{WAN, transit};
 use crate::network::{FrontRole, Network};
-use crate::policy::SharedPolicy;
-
-/// Name of a network's end of the veth pair to the edge.
-pub(crate) const WAN: &str = "wan";
-
-/// The edge's address as the next hop of networks.
-pub(crate) const EDGE: Ipv6Addr = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 2);
-
-/// The DNS server address advertised to guests. The edge forwards queries for it to the upstream resolver.
-pub(crate) const RESOLVER: Ipv4Addr = Ipv4Addr::new(169, 254, 0, 53);
-/// The DNS server address advertised to guests without IPv4.
-pub(crate) const RESOLVER_V6: Ipv6Addr = Ipv6Addr::new(0xfd72, 0x656d, 0x7061, 0x7274, 1, 0, 0, 0x53);
-/// The advertised DNS server addresses of both IP versions.
-pub(crate) const RESOLVERS: [IpAddr; 2] = [IpAddr::V4(RESOLVER), IpAddr::V6(RESOLVER_V6)];
 
 const SYSCTLS: [(&str, &str); 8] = [
     ("ipv4/conf/all/rp_filter", "0"),
@@ -55,26 +43,6 @@ const SYSCTLS: [(&str, &str); 8] = [
     ("ipv6/conf/all/forwarding", "1"),
     ("ipv6/conf/all/proxy_ndp", "1"),
 ];
-
-/// This host's configuration for the provider network.
-#[derive(Debug, Clone)]
-pub struct ProviderConfig {
-    /// The provider interface, which is moved from the host's namespace into the edge.
-    pub interface: String,
-    /// The edge's own addresses. Guests without a public address are masqueraded behind them.
-    pub addresses: Vec<IpNet>,
-    /// The provider's gateways, one per IP version.
-    pub gateways: Vec<IpAddr>,
-    /// Upstream DNS resolvers for guests: one per IP version, or a single one.
-    pub resolvers: Vec<IpAddr>,
-    /// The operator's own public address blocks, which guests must not reach.
-    pub closed: Vec<IpNet>,
-}
-
-/// Returns the address through which the agent reaches one of these upstream resolvers.
-pub(crate) fn advertised_resolver(resolvers: &[IpAddr]) -> Option<IpAddr> {
-    RESOLVERS.into_iter().find(|advertised| resolvers.iter().any(|own| own.is_ipv4() == advertised.is_ipv4()))
-}
 
 #[derive(Debug, Clone)]
 pub(crate) struct Edge {
@@ -303,11 +271,4 @@ impl Edge {
 /// Returns the name of the edge's end of the veth pair to a network.
 pub(crate) fn device(vni: u32) -> String {
     format!("w{vni}")
-}
-
-/// Returns a network's transit addresses: the source NAT addresses of its guests that have no public address.
-pub(crate) fn transit(vni: u32) -> [IpAddr; 2] {
-    let [_, a, b, c] = vni.to_be_bytes();
-    let v6 = Ipv6Addr::new(0xfd72, 0x656d, 0x7061, 0x7274, 0, 0, a.into(), u16::from_be_bytes([b, c]));
-    [Ipv4Addr::new(240, a, b, c).into(), v6.into()]
 }

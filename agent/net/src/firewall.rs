@@ -13,14 +13,11 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use crate::balancing::health::HealthResults;
-use crate::edge::{RESOLVER, RESOLVER_V6, RESOLVERS};
+use crate::kernel::marks::REVOKED_MARK;
+use crate::kernel::ruleset::Ruleset;
+use crate::network::health::HealthResults;
+use crate::network::reserved::{self, RESOLVER, RESOLVER_V6, RESOLVERS};
 use crate::network::{Direction, IpVersion, LocalNic, Network, Peers, PortRange, Rule, SecurityGroup};
-use crate::routing;
-use crate::ruleset::Ruleset;
-
-/// Connections with this bit in their mark are no longer allowed (`connections.rs`).
-pub(crate) const REVOKED_MARK: u32 = 1;
 
 /// Anti-spoofing rules: a guest may send from its own addresses.
 const OWN_SOURCES: [&str; 2] =
@@ -80,8 +77,8 @@ pub(crate) fn rules(network: &Network, health: &HealthResults, host: IpAddr, has
     // Redirect DNS queries to the agent, but only while it runs and has a socket bound to the resolver address.
     let queries = "meta l4proto { tcp, udp } th dport 53 socket wildcard 0";
     let to_agent = [
-        format!("ip daddr {RESOLVER} {queries} dnat ip to {}", routing::HOST),
-        format!("ip6 daddr {RESOLVER_V6} {queries} dnat ip6 to {}", routing::HOST_V6),
+        format!("ip daddr {RESOLVER} {queries} dnat ip to {}", reserved::HOST),
+        format!("ip6 daddr {RESOLVER_V6} {queries} dnat ip6 to {}", reserved::HOST_V6),
     ];
     rules.chain("names", "type nat hook prerouting priority -100; policy accept;", to_agent);
     rules.chain("host", "type filter hook input priority 0; policy drop;", strings(&HOST));

@@ -3,8 +3,10 @@
 pub(crate) mod connections;
 pub(crate) mod links;
 pub(crate) mod marked_routes;
+pub(crate) mod marks;
 pub(crate) mod namespace;
 pub(crate) mod netlink;
 pub(crate) mod nft;
 pub(crate) mod rates;
+pub(crate) mod ruleset;
 pub(crate) mod tables;

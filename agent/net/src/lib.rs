@@ -4,49 +4,43 @@
 //! namespace with routes, neighbours, a VXLAN device to other hosts, and nftables rules. Forwarding then needs only the kernel, and
 //! HAProxy for some load balancers, so it continues while the agent is down. For the rationale, see `docs/design/0021-networks-that-carry-packets.md`.
 //!
+//! The modules are layers: the values in `network` and `host`, then `kernel`, then the features, and `data_plane`, which composes
+//! them. ARCHITECTURE.md gives their order.
+//!
 //! Deliberately missing: persistence (the agent's ledger stores the values), and the assignment of networks (the controllers decide
 //! it).
 
 mod addressing;
 mod balancing;
-mod check;
-mod connect;
+mod connections;
 mod data_plane;
-mod dns;
 mod edge;
 mod error;
 mod firewall;
+mod host;
 mod kernel;
-mod mac;
 mod network;
-mod numbering;
-mod policy;
 mod proxy;
-mod responders;
 mod routers;
 mod routing;
-mod ruleset;
-mod survey;
-mod traffic;
 mod tunnels;
 mod uplink;
-mod verdict;
 
-pub use balancing::health::{CheckKey, Health, HealthResults};
-pub use check::{CheckFailure, CheckPeer};
-pub use data_plane::{DataPlane, HostConfig};
-pub use edge::ProviderConfig;
+pub use data_plane::DataPlane;
+pub use data_plane::check::{CheckFailure, CheckPeer};
+pub use data_plane::traffic::{BalancerTraffic, ConnectionUsage, NatTraffic};
 pub use error::Error;
-pub use kernel::connections::transfer::TrackedConnection;
-pub use mac::Mac;
+pub use host::policy::HostPolicy;
+pub use host::{HostConfig, ProviderConfig, UplinkConfig};
+pub use kernel::connections::entries::TrackedConnection;
+pub use kernel::links::Traffic;
+pub use network::health::{CheckKey, Health, HealthResults};
+pub use network::mac::Mac;
 pub use network::{
     AcmeChallenges, Backend, Balancer, CustomRoute, Direction, Front, FrontRole, Frontend, Gateway,
     HealthCheck, HttpCheck, HttpRoute, HttpSettings, IcmpType, InvalidNetwork, IpVersion, LocalNic,
     MemberTls, NatGateway, Network, NetworkSpec, Peers, PemBundle, PortRange, PublicAddress, RemoteNic,
     Route, Router, Rule, SecurityGroup, Subnet, tap,
 };
-pub use policy::HostPolicy;
 pub use proxy::{ProxyState, ProxyTraffic};
-pub use survey::{HostSurvey, firewall_problems};
-pub use traffic::{BalancerTraffic, ConnectionUsage, NatTraffic, Traffic};
-pub use uplink::UplinkConfig;
+pub use uplink::survey::{HostSurvey, firewall_problems};

@@ -5,6 +5,11 @@
 
 mod balancer;
 mod check;
+pub(crate) mod connection;
+pub(crate) mod health;
+pub(crate) mod mac;
+pub(crate) mod numbering;
+pub(crate) mod reserved;
 mod router;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -18,14 +23,14 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::network::reserved::TAP_PREFIX;
 pub use balancer::{
     AcmeChallenges, Backend, Balancer, Front, FrontRole, Frontend, HealthCheck, HttpCheck, HttpRoute,
     HttpSettings, MemberTls, PemBundle,
 };
 pub use check::InvalidNetwork;
+use mac::Mac;
 pub use router::{CustomRoute, NatGateway, Router};
-
-use crate::Mac;
 
 /// A validated network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -316,7 +321,7 @@ impl LocalNic {
 
 /// Returns the name of a NIC's tap.
 pub fn tap(nic: Uuid) -> String {
-    format!("nic{}", &nic.simple().to_string()[20..])
+    format!("{TAP_PREFIX}{}", &nic.simple().to_string()[20..])
 }
 
 /// A one-to-one NAT mapping between a public address and a NIC's private address.

@@ -25,8 +25,8 @@ use uuid::Uuid;
 
 use crate::balancing::health::lock;
 use crate::error::{Error, ErrorContext as _};
+use crate::host::HostConfig;
 use crate::kernel::namespace::{Namespace, in_namespace};
-use crate::{DataPlane, HostConfig};
 use config::ProxyConfig;
 pub use control::ProxyTraffic;
 use process::ProxyProcess;
@@ -76,28 +76,18 @@ struct SupervisorHandle {
     thread: JoinHandle<()>,
 }
 
-impl DataPlane {
-    /// Returns the state and the counters of this host's proxies, by balancer. A proxy is absent until its first start has an outcome.
-    pub fn proxies(&self) -> BTreeMap<Uuid, (ProxyState, ProxyTraffic)> {
-        lock(&self.proxies.observations)
-            .iter()
-            .map(|(uid, seen)| (*uid, (seen.state, seen.traffic)))
-            .collect()
-    }
-
-    /// Returns the first token of each ACME order whose challenges a balancer's proxy answers by now.
-    pub fn acme_tokens(&self, balancer: Uuid) -> Vec<String> {
-        lock(&self.proxies.observations)
-            .get(&balancer)
-            .map(|seen| seen.acme_tokens.clone())
-            .unwrap_or_default()
-    }
-}
-
 impl Proxies {
     pub(crate) fn new(host: &HostConfig) -> Proxies {
         let own_directory = (!process::is_run_by_systemd(host)).then(|| host.rulesets_dir.join("proxies"));
         Proxies { own_directory, threads: Arc::default(), observations: Arc::default() }
+    }
+
+    pub(crate) fn states(&self) -> BTreeMap<Uuid, (ProxyState, ProxyTraffic)> {
+        lock(&self.observations).iter().map(|(uid, seen)| (*uid, (seen.state, seen.traffic))).collect()
+    }
+
+    pub(crate) fn acme_tokens(&self, balancer: Uuid) -> Vec<String> {
+        lock(&self.observations).get(&balancer).map(|seen| seen.acme_tokens.clone()).unwrap_or_default()
     }
 
     /// Makes `config` the desired configuration of the proxy in `front`. `announce` is called whenever its state changes.

@@ -15,13 +15,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::IpNet;
 use uuid::Uuid;
 
-use crate::edge::WAN;
-use crate::network::{Network, Router, Subnet};
-use crate::numbering;
-use crate::routing::TUNNEL;
-
-/// The bit of the marks that lead to a router. The other bits are laid out as in `balancing/return_paths.rs`.
-pub(crate) const TO_ROUTER: u32 = 0b1000;
+use crate::kernel::marks::TO_ROUTER;
+use crate::network::reserved::{TUNNEL, WAN};
+use crate::network::{Network, Router, Subnet, numbering};
 
 /// The addresses that no route applies to, and that no router may send from: link-local and multicast ones, and those of resolvers,
 /// hosts, health checks and proxies.

@@ -4,26 +4,17 @@
 //! any destination without an egress route.
 
 use std::collections::{BTreeMap, HashSet};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::IpNet;
 
-use crate::Mac;
 use crate::balancing::return_paths::ReturnPaths;
 use crate::balancing::{check_sources, proxy_addresses};
-use crate::edge::{EDGE, RESOLVERS, WAN};
 use crate::kernel::links::Link;
 use crate::kernel::tables::{ForwardingTables, GATEWAY_V6, NextHop};
-use crate::mac::VethEnd;
+use crate::network::mac::{Mac, VethEnd};
+use crate::network::reserved::{EDGE, HOST, HOST_V6, LOOPBACK, RESOLVERS, TUNNEL, WAN};
 use crate::network::{LocalNic, Network, Router};
-
-/// The tunnel device of a network.
-pub(crate) const TUNNEL: &str = "vx";
-pub(crate) const LOOPBACK: &str = "lo";
-
-/// The host's own addresses in every network, from which it serves DHCP and DNS.
-pub(crate) const HOST: Ipv4Addr = Ipv4Addr::new(169, 254, 0, 1);
-pub(crate) const HOST_V6: Ipv6Addr = Ipv6Addr::new(0xfd72, 0x656d, 0x7061, 0x7274, 1, 0, 0, 1);
 
 /// Computes the desired tables of a network that has the devices `links`.
 pub(crate) fn tables(network: &Network, links: &BTreeMap<String, Link>) -> ForwardingTables {

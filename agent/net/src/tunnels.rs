@@ -13,11 +13,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use serde_json::Value;
 
-use crate::data_plane::TAP_PREFIX;
 use crate::error::Error;
 use crate::kernel::namespace::in_namespace;
 use crate::kernel::nft::{self, InstalledRulesets};
-use crate::ruleset::{MAIN_TABLE, Ruleset};
+use crate::kernel::ruleset::{MAIN_TABLE, Ruleset};
+use crate::network::reserved::TAP_PREFIX;
 
 /// Name of the note that records the ruleset of the host's own namespace.
 const RULESET_NAME: &str = "tunnels";

@@ -11,6 +11,7 @@
 
 mod forwarding;
 mod rules;
+pub(crate) mod survey;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -23,19 +24,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use ipnet::IpNet;
 
 use self::forwarding::Forwarding;
-use crate::data_plane::HostConfig;
-use crate::edge::{WAN, advertised_resolver, transit};
 use crate::error::{Error, ErrorContext as _};
 use crate::firewall::external::SERVERS;
+use crate::host::policy::SharedPolicy;
+use crate::host::{HostConfig, UplinkConfig};
 use crate::kernel::links::{self, Link, LinkSettings, with_links};
 use crate::kernel::namespace::{in_namespace, run};
 use crate::kernel::netlink::Netlink;
 use crate::kernel::nft::InstalledRulesets;
 use crate::kernel::tables::{ForwardingTables, NextHop};
-use crate::mac::{Mac, VethEnd};
 use crate::network::Network;
-use crate::policy::SharedPolicy;
-use crate::survey::{self, HostSurvey, Interface};
+use crate::network::mac::{Mac, VethEnd};
+use crate::network::reserved::{WAN, advertised_resolver, transit};
+use survey::{HostSurvey, Interface};
 
 /// The name prefix of the host's devices to networks. Operators refer to it in their firewalls, so it must not change.
 pub(crate) const DEVICE_PREFIX: &str = "rmp-wan";
@@ -46,17 +47,6 @@ const GATE_TABLE: &str = "netdev rempart-uplink";
 const FILTER_NOTE: &str = "uplink";
 const GATE_NOTE: &str = "uplink-gates";
 const FORWARDING_NOTE: &str = "forwarding";
-
-/// The host's settings for guests that use its uplink.
-#[derive(Debug, Clone, Default)]
-pub struct UplinkConfig {
-    /// Upstream DNS resolvers for guests. If there are none, guests use those of the host.
-    pub resolvers: Vec<IpAddr>,
-    /// The operator's own public address blocks, which guests must not reach.
-    pub closed: Vec<IpNet>,
-    /// The public blocks that the provider routes to the host.
-    pub routed: Vec<IpNet>,
-}
 
 impl UplinkConfig {
     /// Describes a routed block that is the host's own subnet. An IPv6 host usually has its address inside its block.

@@ -6,7 +6,7 @@
 //! | file | rules |
 //! |---|---|
 //! | `dependencies.rs` | dependencies between crates and between controller modules; libraries confined to adapters |
-//! | `model_layers.rs`, `kinds.rs` | the order of the model's folders; the modules that may name a kind |
+//! | `layers.rs`, `kinds.rs` | the order of the folders in the model and in `agent/net`; the modules that may name a kind |
 //! | `purity.rs` | APIs that the model must not use |
 //! | `structure.rs` | sizes and names of files, module docs, `unsafe` |
 //! | `forbidden.rs` | registries, developers' paths, sleeps in tests, killing by name |
@@ -28,10 +28,10 @@ mod external;
 mod forbidden;
 mod guarantees;
 mod kinds;
+mod layers;
 mod links;
 mod manifests;
 mod migrations;
-mod model_layers;
 mod phrases;
 mod purity;
 mod rust;
@@ -118,7 +118,12 @@ fn libraries_stay_behind_their_adapters() {
 
 #[test]
 fn model_features_form_no_cycle() {
-    enforce(model_layers::rule);
+    enforce(|tree| layers::rule(tree, &layers::MODEL));
+}
+
+#[test]
+fn network_features_form_no_cycle() {
+    enforce(|tree| layers::rule(tree, &layers::NET));
 }
 
 #[test]

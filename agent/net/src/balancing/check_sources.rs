@@ -8,8 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
-use crate::Network;
-use crate::numbering;
+use crate::network::{Network, numbering};
 
 const FIRST_V4: Ipv4Addr = Ipv4Addr::new(241, 0, 0, 0);
 const FIRST_V6: Ipv6Addr = Ipv6Addr::new(0xfd72, 0x656d, 0x7061, 0x7274, 2, 0, 0, 0);

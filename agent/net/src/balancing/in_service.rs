@@ -5,10 +5,10 @@ use std::net::{IpAddr, SocketAddr};
 
 use uuid::Uuid;
 
-use super::health::{Health, HealthResults};
 use super::proxy_addresses::{self, is_proxy};
+use crate::network::connection::{Connection, TCP};
+use crate::network::health::{Health, HealthResults};
 use crate::network::{Backend, Balancer, Network};
-use crate::verdict::{Connection, TCP};
 
 /// Returns the members of a backend that get new connections.
 ///

@@ -13,10 +13,10 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout_at};
 
-use super::health::Health;
-use super::prober::CHECK_MARK;
+use crate::kernel::marks::CHECK_MARK;
+use crate::network::health::Health;
+use crate::network::reserved::{HOST, HOST_V6};
 use crate::network::{HealthCheck, HttpCheck};
-use crate::routing::{HOST, HOST_V6};
 
 /// A header of the PROXY protocol, version 2, with the command LOCAL, which stands for a connection without a client.
 const LOCAL_PROXY_HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0";

@@ -12,14 +12,11 @@ use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Interval, MissedTickBehavior, sleep};
 
-use super::health::{CheckKey, Health};
 use super::probe::probe;
 use crate::error::{Error, ErrorContext as _};
 use crate::kernel::namespace::in_namespace;
 use crate::network::HealthCheck;
-
-/// The packet mark by which the rules recognise this host's checks.
-pub(crate) const CHECK_MARK: u32 = 0x4843_0000;
+use crate::network::health::{CheckKey, Health};
 
 /// The shortest time between the starts of two checks in a network.
 const PACE: Duration = Duration::from_millis(2);

@@ -10,8 +10,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use uuid::Uuid;
 
-use crate::numbering;
-use crate::{Balancer, HealthCheck, Mac, Network};
+use crate::network::mac::Mac;
+use crate::network::{Balancer, HealthCheck, Network, numbering};
 
 const FIRST_V4: Ipv4Addr = Ipv4Addr::new(242, 0, 0, 0);
 const FIRST_V6: Ipv6Addr = Ipv6Addr::new(0xfd72, 0x656d, 0x7061, 0x7274, 3, 0, 0, 0);

@@ -2,21 +2,12 @@
 //!
 //! The member sees the client's own address, so its replies would otherwise take the default route. Every packet from a front writes
 //! that front's mark into the connection, and replies are routed by it. The replies therefore follow the client to another front.
-//!
-//! A mark has a number in its upper 24 bits, and one of the two kinds below. Bit 0 belongs to `REVOKED_MARK`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use crate::Network;
-use crate::numbering;
-
-/// The kind of the marks that lead to another host.
-const TO_HOST: u32 = 0b010;
-/// The kind of the marks that lead to a front on this host.
-pub(crate) const TO_FRONT: u32 = 0b100;
-/// The bits of both kinds.
-pub(crate) const KINDS: u32 = TO_HOST | TO_FRONT;
+use crate::kernel::marks::{TO_FRONT, TO_HOST};
+use crate::network::{Network, numbering};
 
 /// The return paths of a network on one host, by their marks.
 pub(crate) struct ReturnPaths {

@@ -8,7 +8,7 @@ use rustix::net::addr::{SocketAddrArg, SocketAddrLen, SocketAddrOpaque};
 use rustix::net::sockopt::{set_ipv6_multicast_hops, set_ipv6_multicast_loop};
 use rustix::net::{AddressFamily, SendFlags, SocketType, ipproto, sendto, socket};
 
-use crate::Mac;
+use crate::network::mac::Mac;
 
 /// Marks an announcement as a claim (see `ownership.rs`). Other stations ignore both places that carry it: the target hardware
 /// address of an ARP request, and an unknown option of a neighbour advertisement.

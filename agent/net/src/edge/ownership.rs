@@ -12,10 +12,10 @@ use std::net::IpAddr;
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
+use super::Edge;
 use super::announce::{self, CLAIM_MARK, CLAIM_OPTION};
-use super::{Edge, ProviderConfig};
-use crate::data_plane::DataPlane;
 use crate::error::{Error, ErrorContext as _};
+use crate::host::ProviderConfig;
 use crate::kernel::links::{self, Link, LinkSettings, with_links};
 use crate::kernel::namespace::in_namespace;
 use crate::kernel::netlink::Netlink;
@@ -52,30 +52,20 @@ impl ProviderConfig {
     }
 }
 
-impl DataPlane {
-    /// Returns the public addresses that the kernel delivers to networks, or may start to at any moment as a standby.
-    ///
-    /// # Errors
-    /// When the kernel cannot be read.
-    pub fn public_addresses(&self) -> Result<BTreeSet<IpAddr>, Error> {
-        let Some(edge) = &self.edge else { return self.uplink.public_addresses() };
+impl Edge {
+    pub(crate) fn public_addresses(&self) -> Result<BTreeSet<IpAddr>, Error> {
         self.on_provider("read the public addresses", |netlink, _| {
             Ok(ForwardingTables::read(netlink)?
                 .proxies
                 .into_iter()
                 .map(|(_, address)| address)
-                .chain(edge.standby.addresses())
+                .chain(self.standby.addresses())
                 .collect())
         })
     }
 
-    /// Stops answering for `addresses`, even if their network cannot be removed yet.
-    ///
-    /// # Errors
-    /// When the kernel refuses the change.
-    pub fn withdraw(&self, addresses: &BTreeSet<IpAddr>) -> Result<(), Error> {
-        let Some(edge) = &self.edge else { return self.uplink.withdraw(addresses) };
-        edge.standby.withdraw(addresses);
+    pub(crate) fn withdraw(&self, addresses: &BTreeSet<IpAddr>) -> Result<(), Error> {
+        self.standby.withdraw(addresses);
         self.on_provider("withdraw public addresses", |netlink, link| {
             let mut proxies = ForwardingTables::read(netlink)?.proxies;
             proxies.retain(|(index, address)| *index == link.index && addresses.contains(address));
@@ -84,11 +74,7 @@ impl DataPlane {
         })
     }
 
-    /// Makes other hosts yield `addresses`, and resumes answering for every address that this host has yielded.
-    ///
-    /// # Errors
-    /// When the kernel refuses a rule or a packet.
-    pub fn claim(&self, addresses: &[IpAddr]) -> Result<(), Error> {
+    pub(crate) fn claim(&self, addresses: &[IpAddr]) -> Result<(), Error> {
         self.on_provider("claim public addresses", |_, link| {
             nft("flush set netdev rempart yielded4\nflush set netdev rempart yielded6\n")?;
             let Some(mac) = link.settings.mac else { return Ok(()) };
@@ -96,27 +82,19 @@ impl DataPlane {
         })
     }
 
-    /// Takes the provider interface down and keeps it down until [`DataPlane::reconnect`]. The host then answers for no address
-    /// there, including its own. Guests that use the host's uplink lose it. Tenant networks keep working.
-    ///
-    /// # Errors
-    /// When the kernel refuses the change.
-    pub fn disconnect(&self) -> Result<(), Error> {
-        let Some(edge) = &self.edge else { return self.uplink.disconnect() };
+    pub(crate) fn disconnect(&self) -> Result<(), Error> {
         // Waits for a concurrent `Edge::ensure`, and keeps later ones from bringing the interface up.
-        let mut created = edge.created.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut created = self.created.lock().unwrap_or_else(PoisonError::into_inner);
         *created = true;
-        edge.disconnected.store(true, Ordering::Release);
+        self.disconnected.store(true, Ordering::Release);
         self.on_provider("take the provider interface down", |netlink, link| {
             links::configure(netlink, link, LinkSettings { up: false, ..link.settings })
         })
     }
 
-    /// Ends [`DataPlane::disconnect`]. Returns true if the host was disconnected: its networks must then be applied again.
-    pub fn reconnect(&self) -> bool {
-        let Some(edge) = &self.edge else { return self.uplink.reconnect() };
-        let mut created = edge.created.lock().unwrap_or_else(PoisonError::into_inner);
-        let was_disconnected = edge.disconnected.swap(false, Ordering::AcqRel);
+    pub(crate) fn reconnect(&self) -> bool {
+        let mut created = self.created.lock().unwrap_or_else(PoisonError::into_inner);
+        let was_disconnected = self.disconnected.swap(false, Ordering::AcqRel);
         *created &= !was_disconnected;
         was_disconnected
     }
@@ -127,20 +105,18 @@ impl DataPlane {
         action: &str,
         work: impl FnOnce(&mut Netlink, &Link) -> io::Result<T> + Send,
     ) -> Result<T, Error> {
-        let Some(edge) = self.edge.as_ref().filter(|edge| edge.namespace.exists()) else {
+        if !self.namespace.exists() {
             return Ok(T::default());
-        };
-        in_namespace(&edge.namespace.path(), || {
-            with_links(|netlink, links| match links.get(&edge.provider.interface) {
+        }
+        in_namespace(&self.namespace.path(), || {
+            with_links(|netlink, links| match links.get(&self.provider.interface) {
                 Some(link) => work(netlink, link),
                 None => Ok(T::default()),
             })
             .with_action(|| action.to_owned())
         })
     }
-}
 
-impl Edge {
     /// Installs the yield rules in the calling thread's namespace. The sets keep their elements across restarts of the agent.
     pub(super) fn install_yield_rules(&self) -> io::Result<()> {
         let interface = &self.provider.interface;

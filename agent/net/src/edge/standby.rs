@@ -15,10 +15,10 @@ use socket2::{Domain, Protocol, Socket, Type};
 
 use super::announce::{self, BroadcastAddress};
 use super::{Edge, ownership};
-use crate::Mac;
 use crate::kernel::links::Link;
 use crate::kernel::netlink::Netlink;
 use crate::kernel::tables::ForwardingTables;
+use crate::network::mac::Mac;
 
 /// The time between two questions.
 const INTERVAL: Duration = Duration::from_millis(300);

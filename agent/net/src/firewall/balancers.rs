@@ -9,12 +9,12 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use super::{any_of, chain_of};
-use crate::balancing::health::HealthResults;
 use crate::balancing::in_service::members_in_service;
-use crate::balancing::prober::CHECK_MARK;
 use crate::balancing::{check_sources, proxy_addresses};
+use crate::kernel::marks::CHECK_MARK;
+use crate::kernel::ruleset::Ruleset;
+use crate::network::health::HealthResults;
 use crate::network::{Balancer, Direction, Frontend, IpVersion, LocalNic, Network};
-use crate::ruleset::Ruleset;
 
 /// Name prefixes of the sets that count the connections of each virtual address: all that were admitted, and those that no member
 /// took. The IP version follows.

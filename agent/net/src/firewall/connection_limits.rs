@@ -6,9 +6,9 @@
 //! `ct count` walks the list of counted connections for every new one. To keep that cheap, each device's connections are spread at
 //! random over lists of [`BUCKET_SIZE`]. In return the limit is soft: the first drops occur at about 70 % of it.
 
-use crate::balancing::return_paths::KINDS;
 use crate::kernel::connections;
-use crate::ruleset::Ruleset;
+use crate::kernel::marks::KINDS;
+use crate::kernel::ruleset::Ruleset;
 
 /// Name of the set that counts dropped packets by device.
 pub(crate) const DROPPED: &str = "over_limit";

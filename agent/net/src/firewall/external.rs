@@ -5,14 +5,14 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use crate::balancing::{check_sources, proxy_addresses};
-use crate::edge::{ProviderConfig, RESOLVERS, transit};
 use crate::firewall::{connection_limits, family};
+use crate::host::ProviderConfig;
+use crate::host::policy::HostPolicy;
+use crate::kernel::marks::TO_ROUTER;
+use crate::kernel::ruleset::Ruleset;
+use crate::network::connection::SMTP_PORT;
+use crate::network::reserved::{HOST, HOST_V6, RESOLVERS, transit};
 use crate::network::{Network, Subnet};
-use crate::policy::HostPolicy;
-use crate::routers::TO_ROUTER;
-use crate::routing::{HOST, HOST_V6};
-use crate::ruleset::Ruleset;
-use crate::verdict::SMTP_PORT;
 
 /// Blocks of transit addresses, the source NAT addresses of guests without a public address.
 pub(crate) const TRANSIT: [&str; 2] = ["240.0.0.0/4", "fd72:656d:7061:7274::/64"];

@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use super::any_of;
 use super::balancers::{FAMILIES, Family, texts};
-use super::{REVOKED_MARK, any_of};
-use crate::Mac;
-use crate::balancing::fronts::DEVICE_PREFIX;
-use crate::balancing::health::HealthResults;
 use crate::balancing::in_service::members_in_service;
-use crate::balancing::return_paths::{KINDS, ReturnPaths};
+use crate::balancing::return_paths::ReturnPaths;
 use crate::balancing::slots;
+use crate::kernel::marks::{KINDS, REVOKED_MARK};
+use crate::kernel::ruleset::Ruleset;
+use crate::network::health::HealthResults;
+use crate::network::mac::Mac;
+use crate::network::reserved::FRONT_PREFIX;
 use crate::network::{Balancer, Frontend, Network};
-use crate::ruleset::Ruleset;
 
 /// Builds the ruleset inside the front of `balancer`. The network has applied the balancer's security groups.
 pub(crate) fn rules(balancer: &Balancer, health: &HealthResults) -> Ruleset {
@@ -65,14 +66,14 @@ pub(crate) fn rules(balancer: &Balancer, health: &HealthResults) -> Ruleset {
 
 /// Returns the rule that exempts packets from this host's fronts from a chain. They carry the addresses of clients and members.
 pub(super) fn exemption(network: &Network) -> Option<String> {
-    network.local_fronts().next().map(|_| format!("iifname \"{DEVICE_PREFIX}*\" accept"))
+    network.local_fronts().next().map(|_| format!("iifname \"{FRONT_PREFIX}*\" accept"))
 }
 
 /// Returns the rules for the chain `from`, which pass external connections to this host's fronts, and on to the members.
 pub(super) fn forwarding(network: &Network) -> Vec<String> {
-    let to_front = format!("iifname \"wan\" oifname \"{DEVICE_PREFIX}*\" accept");
+    let to_front = format!("iifname \"wan\" oifname \"{FRONT_PREFIX}*\" accept");
     // A proxy has no reason to connect to the external network.
-    let outwards = format!("iifname \"{DEVICE_PREFIX}*\" oifname \"wan\" drop");
+    let outwards = format!("iifname \"{FRONT_PREFIX}*\" oifname \"wan\" drop");
     exemption(network).map_or_else(Vec::new, |from_front| vec![to_front, outwards, from_front])
 }
 

@@ -7,12 +7,13 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use super::balancers::{FAMILIES, Family, texts};
-use super::{OWN_SOURCES, REVOKED_MARK, any_of, chain_of, family, suffix};
-use crate::Mac;
+use super::{OWN_SOURCES, any_of, chain_of, family, suffix};
 use crate::balancing::proxy_addresses;
+use crate::kernel::marks::{REVOKED_MARK, TO_ROUTER};
+use crate::kernel::ruleset::Ruleset;
+use crate::network::mac::Mac;
 use crate::network::{Direction, LocalNic, NatGateway, Network, Router};
-use crate::routers::{RESERVED, RouteTables, RouteTarget, TO_ROUTER};
-use crate::ruleset::Ruleset;
+use crate::routers::{RESERVED, RouteTables, RouteTarget};
 
 /// The table of [`tunnel_gate`].
 pub(crate) const GATE_TABLE: &str = "netdev rempart";

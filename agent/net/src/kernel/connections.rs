@@ -7,7 +7,7 @@
 //! An entry also keeps the NAT mapping of its first packet. The entry is deleted when its guest loses that public address, so the
 //! next packet gets the current mapping. The same holds for a balanced connection that should move to another member.
 
-pub(crate) mod transfer;
+pub(crate) mod entries;
 
 use std::io;
 use std::net::IpAddr;
@@ -15,11 +15,10 @@ use std::net::IpAddr;
 use netlink_bindings::traits::{NetlinkRequest, Protocol};
 use netlink_bindings::utils::{find_attr, push_header};
 
-use crate::balancing::return_paths::KINDS;
-use crate::firewall::REVOKED_MARK;
+use crate::kernel::marks::{KINDS, REVOKED_MARK};
 use crate::kernel::netlink::Netlink;
 use crate::network::IcmpType;
-use crate::verdict::{Connection, Verdict};
+use crate::network::connection::{Connection, Verdict};
 
 /// `NETLINK_NETFILTER`, and the flags of a dump request.
 const NETFILTER: u16 = 12;

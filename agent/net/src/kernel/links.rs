@@ -10,9 +10,24 @@ use netlink_bindings::rt_link::{IfinfoFlags, Ifinfomsg, IterableLinkAttrs, OpNew
 use netlink_bindings::traits::Pusher as _;
 use netlink_bindings::utils::{finalize_nested_header, find_attr, push_header, push_nested_header};
 
-use crate::Mac;
 use crate::kernel::netlink::Netlink;
-use crate::traffic::Traffic;
+use crate::network::mac::Mac;
+
+/// A NIC's counters since its guest started, from the guest's point of view.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub struct Traffic {
+    pub sent_packets: u64,
+    pub sent_bytes: u64,
+    pub received_packets: u64,
+    pub received_bytes: u64,
+    /// Inbound packets dropped because the guest did not read them in time. Not included in `received_packets`.
+    pub missed_packets: u64,
+    /// Sent packets that were dropped for a spoofed source address. Counted since the network's ruleset was created.
+    pub spoofed_packets: u64,
+    /// Packets that would have opened a connection beyond the NIC's limit, in either direction. Counted like `spoofed_packets`.
+    pub over_limit_packets: u64,
+}
 
 /// The IANA-assigned VXLAN port.
 pub(crate) const VXLAN_PORT: u16 = 4789;

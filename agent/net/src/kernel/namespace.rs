@@ -4,11 +4,10 @@
 //! agent's own mount namespace would disappear when the agent exits, and the guests' taps with it.
 
 use std::fs::{self, File};
-use std::io;
 use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::thread;
+use std::{io, thread};
 
 use rustix::fs::statfs;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};

@@ -3,16 +3,15 @@
 //! Notes are needed because reading large tables back from the kernel takes seconds. Their directory is cleared at boot, like the
 //! kernel's rules. Without a note, the whole table is replaced in one transaction, so no packet sees a partial ruleset.
 
-use std::fs;
-use std::io;
 use std::path::PathBuf;
 use std::process::Command;
+use std::{fs, io};
 
 use serde_json::Value;
 
 use crate::error::{Error, ErrorContext as _};
 use crate::kernel::namespace::run;
-use crate::ruleset::Ruleset;
+use crate::kernel::ruleset::Ruleset;
 
 /// The directory that records the installed ruleset of each namespace.
 #[derive(Debug, Clone)]

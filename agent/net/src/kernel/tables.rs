@@ -12,8 +12,8 @@ use netlink_bindings::rt_route::{self, IterableRouteAttrs, RtmType, Rtmsg};
 use netlink_bindings::traits::Pusher as _;
 use netlink_bindings::utils::{find_attr, push_header};
 
-use crate::Mac;
 use crate::kernel::netlink::Netlink;
+use crate::network::mac::Mac;
 
 /// Routing protocol number that identifies Rempart's routes.
 const PROTOCOL: u8 = 0x52;

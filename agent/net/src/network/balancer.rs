@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{Network, PublicAddress};
-use crate::balancing::health::CheckKey;
+use crate::network::health::CheckKey;
+use crate::network::reserved::FRONT_PREFIX;
 
 /// A load balancer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +29,11 @@ pub struct Balancer {
 }
 
 impl Balancer {
+    /// Returns the name of the network's device that leads to this balancer's front. It also names the front's namespace and rules.
+    pub(crate) fn front_device(&self) -> String {
+        format!("{FRONT_PREFIX}{}", &self.uid.simple().to_string()[20..])
+    }
+
     /// Returns the frontends that its proxy serves.
     pub(crate) fn proxied_frontends(&self) -> impl Iterator<Item = &Frontend> {
         self.frontends.iter().filter(|frontend| frontend.is_proxied())

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use super::{Balancer, LocalNic, NetworkSpec, Peers, Rule};
-use crate::verdict::{TCP, UDP};
+use crate::network::connection::{TCP, UDP};
 
 /// The reason why a network is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -17,11 +17,12 @@ use std::net::SocketAddr;
 use uuid::Uuid;
 
 use super::control::ServersInService;
-use crate::balancing::health::HealthResults;
 use crate::balancing::in_service::members_in_service;
 use crate::balancing::{check_sources, proxy_addresses};
-use crate::routing::{HOST, HOST_V6};
-use crate::{Backend, Balancer, Front, Frontend, MemberTls, PemBundle};
+use crate::network::health::HealthResults;
+use crate::network::reserved::{HOST, HOST_V6};
+use crate::network::{Backend, Balancer, Front, Frontend, MemberTls, PemBundle};
+use crate::proxy::control::CLIENT_FRONTEND;
 
 /// The settings of every proxy. The ciphers for TLS 1.2 are those with forward secrecy and authenticated encryption.
 ///
@@ -53,8 +54,6 @@ timeout tunnel 1h
 
 /// The end of the line of a server that is out of service.
 const DISABLED: &str = " disabled";
-/// The name prefix of the frontends that clients connect to.
-pub(super) const CLIENT_FRONTEND: &str = "clients";
 
 /// The desired state of a proxy.
 #[derive(Debug, Default)]

@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 
 use socket2::{Domain, SockAddr, Socket, Type};
 
-use super::config::CLIENT_FRONTEND;
+/// The name prefix of the frontends that clients connect to.
+pub(super) const CLIENT_FRONTEND: &str = "clients";
 
 /// The name of the socket, which the unit has too.
 pub(super) const SOCKET_NAME: &str = "master";

@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::config::ProxyConfig;
 use super::control::SOCKET_NAME;
-use crate::HostConfig;
+use crate::host::HostConfig;
 use crate::kernel::namespace::run;
 
 const PROGRAM: &str = "/usr/sbin/haproxy";

@@ -6,13 +6,14 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use super::forwarding::Forwarding;
-use super::{DEVICE_PREFIX, FILTER_TABLE, GATE_TABLE, UplinkConfig};
+use super::{DEVICE_PREFIX, FILTER_TABLE, GATE_TABLE};
 use crate::firewall::external::{self, TRANSIT};
 use crate::firewall::{connection_limits, family};
+use crate::host::UplinkConfig;
+use crate::host::policy::HostPolicy;
 use crate::kernel::links::Link;
+use crate::kernel::ruleset::Ruleset;
 use crate::kernel::tables::NextHop;
-use crate::policy::HostPolicy;
-use crate::ruleset::Ruleset;
 
 /// The source ports of guests behind the host's address. Servers such as NFS trust a low port as proof of the host's root user.
 const SOURCE_PORTS: &str = "16384-65535";

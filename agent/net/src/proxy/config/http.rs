@@ -12,8 +12,8 @@
 //! either HTTP version may start again. The member has not received the whole request then.
 
 use super::{ProxyConfig, hash, hex};
-use crate::balancing::health::HealthResults;
-use crate::{AcmeChallenges, Balancer, Front, Frontend, HttpRoute, HttpSettings};
+use crate::network::health::HealthResults;
+use crate::network::{AcmeChallenges, Balancer, Front, Frontend, HttpRoute, HttpSettings};
 
 /// The settings of both frontends. After a reload, an idle connection ends with its next response, so no request races with the close.
 const FRONTEND: &str = "\

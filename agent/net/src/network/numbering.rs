@@ -5,7 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::IpNet;
 
-use crate::{Mac, Network};
+use crate::network::Network;
+use crate::network::mac::Mac;
 
 /// Numbers the hosts of a network by their tunnel addresses. `own` is this host's.
 pub(crate) fn hosts(network: &Network, own: IpAddr) -> BTreeMap<IpAddr, u32> {

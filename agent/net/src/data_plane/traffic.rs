@@ -11,28 +11,12 @@ use crate::error::{Error, ErrorContext as _};
 use crate::firewall::balancers::COUNTERS;
 use crate::firewall::connection_limits::DROPPED;
 use crate::firewall::routers;
-use crate::kernel::links::with_links;
+use crate::kernel::links::{Traffic, with_links};
 use crate::kernel::namespace::in_namespace;
+use crate::kernel::ruleset::MAIN_TABLE;
 use crate::kernel::{connections, nft};
 use crate::network::Network;
-use crate::ruleset::MAIN_TABLE;
 use crate::{edge, uplink};
-
-/// A NIC's counters since its guest started, from the guest's point of view.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[allow(missing_docs)]
-pub struct Traffic {
-    pub sent_packets: u64,
-    pub sent_bytes: u64,
-    pub received_packets: u64,
-    pub received_bytes: u64,
-    /// Inbound packets dropped because the guest did not read them in time. Not included in `received_packets`.
-    pub missed_packets: u64,
-    /// Sent packets that were dropped for a spoofed source address. Counted since the network's ruleset was created.
-    pub spoofed_packets: u64,
-    /// Packets that would have opened a connection beyond the NIC's limit, in either direction. Counted like `spoofed_packets`.
-    pub over_limit_packets: u64,
-}
 
 /// The connections that the guests of this host have opened to a load balancer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -92,10 +76,12 @@ impl DataPlane {
     /// Returns the bytes that the provider interface has received and sent; `None` unless it is in the edge, where the host cannot see it.
     pub fn provider_bytes(&self) -> Option<[u64; 2]> {
         // A link's counters are from the point of view of its other end.
-        self.on_provider("read the provider interface's counters", |_, link| {
-            Ok(Some([link.traffic.sent_bytes, link.traffic.received_bytes]))
-        })
-        .ok()?
+        self.edge
+            .as_ref()?
+            .on_provider("read the provider interface's counters", |_, link| {
+                Ok(Some([link.traffic.sent_bytes, link.traffic.received_bytes]))
+            })
+            .ok()?
     }
 
     /// Returns the counters of each load balancer of a network.

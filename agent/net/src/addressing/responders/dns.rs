@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use simple_dns::rdata::{A, AAAA, PTR, RData, SOA};
 use simple_dns::{CLASS, Name, OPCODE, Packet, PacketFlag, RCODE, ResourceRecord};
 
-use crate::Network;
+use crate::network::Network;
 
 /// The domain of instances. ICANN reserves it for private networks.
 pub(crate) const DOMAIN: &str = "internal";

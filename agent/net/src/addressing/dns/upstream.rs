@@ -1,10 +1,9 @@
 //! Forwards DNS queries to the operator's resolver, each with its own source port and a random ID (RFC 5452).
 
-use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::mpsc;
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use socket2::{Domain, Socket, Type};
 use tokio::net::{TcpSocket, UdpSocket};
@@ -13,8 +12,8 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::{MAX_DATAGRAM, PORT, read_message, write_message};
-use crate::responders::dns::Transport;
-use crate::routing::{HOST, HOST_V6};
+use crate::addressing::responders::dns::Transport;
+use crate::network::reserved::{HOST, HOST_V6};
 
 /// Time for the operator's resolver to answer. Stub resolvers retry after about as long.
 const TIMEOUT: Duration = Duration::from_secs(5);

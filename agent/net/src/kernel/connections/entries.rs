@@ -1,13 +1,5 @@
-//! Copies a guest's tracked TCP and UDP connections to the host that it migrates to.
-//!
-//! Without its entry, a connection would be judged as a new one in the direction of its next packet, which security groups may deny.
-//! Sequence numbers cannot be copied, so the new entries accept any.
-//!
-//! Only the client's host translates a balanced connection. The member's host tracks it as a direct one, so the entry changes its form
-//! when a migration separates the two guests or brings them together. Likewise, only the host of a NAT gateway translates the connections
-//! through it.
+//! Reads and creates whole conntrack entries of TCP and UDP. Sequence numbers cannot be copied, so new entries accept any.
 
-use std::collections::HashSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
@@ -18,14 +10,8 @@ use super::{
     ADDRESSES, ConntrackRequest, DELETE, DESTINATION, GET, HEADER, MARK, NEW, ORIGINAL, PROTOCOL, REPLY,
     SOURCE, STATUS, address,
 };
-use crate::balancing::return_paths::{KINDS, TO_FRONT, host_marks};
-use crate::firewall::REVOKED_MARK;
 use crate::kernel::netlink::Netlink;
-use crate::network::{Network, Router};
-use crate::routers::{RouteTables, RouterPath, TO_ROUTER};
-
-const TCP: u8 = 6;
-const UDP: u8 = 17;
+use crate::network::connection::{TCP, UDP};
 
 /// More attributes of a connection.
 const PROTOCOL_STATE: u16 = 4;
@@ -44,58 +30,17 @@ const BE_LIBERAL: [u8; 2] = [0x08, 0x08];
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrackedConnection {
     /// Source and destination of the first packet, before NAT.
-    original: [SocketAddr; 2],
+    pub(crate) original: [SocketAddr; 2],
     /// The same after NAT.
-    translated: [SocketAddr; 2],
+    pub(crate) translated: [SocketAddr; 2],
     /// The kernel's TCP state; `None` for UDP.
-    tcp_state: Option<u8>,
-    status: u32,
-    timeout_seconds: u32,
-    mark: u32,
+    pub(crate) tcp_state: Option<u8>,
+    pub(crate) status: u32,
+    pub(crate) timeout_seconds: u32,
+    pub(crate) mark: u32,
 }
 
-/// Returns the connections of `addresses` in the calling thread's namespace, in the form that their next host needs. `host` is this
-/// host's tunnel address.
-pub(crate) fn export(
-    netlink: &mut Netlink,
-    network: &Network,
-    host: IpAddr,
-    addresses: &[IpAddr],
-) -> io::Result<Vec<TrackedConnection>> {
-    let routes = RouteTables::of(network);
-    let includes_guest = |routers: &[&Router]| routers.iter().any(|router| router.addresses == addresses);
-    let is_own = |entry: &TrackedConnection| {
-        let path = entry.router_path(network, &routes);
-        entry.ends().iter().any(|end| addresses.contains(end))
-            || includes_guest(&path.senders)
-            || includes_guest(&path.receivers)
-    };
-    let mut entries = list(netlink, is_own)?;
-    for entry in entries.iter_mut().filter(|entry| entry.mark & TO_ROUTER != 0) {
-        (entry.translated, entry.mark) = (entry.original, entry.mark & REVOKED_MARK);
-    }
-    // From the next host, the way back to a front of this host leads through the tunnel.
-    let through_tunnel = host_marks(network, host).remove(&host).unwrap_or_default();
-    for entry in entries.iter_mut().filter(|entry| entry.mark & TO_FRONT != 0) {
-        entry.mark = entry.mark & REVOKED_MARK | through_tunnel;
-    }
-    for entry in entries.iter_mut().filter(|entry| network.balancer_at(entry.original[1].ip()).is_some()) {
-        let direct = TrackedConnection { original: entry.translated, ..entry.clone() };
-        let [client, _] = entry.ends();
-        if addresses.contains(&client)
-            || network.subnet_block(client).is_none()
-                && includes_guest(&entry.router_path(network, &routes).senders)
-        {
-            // The client leaves, or the router that it is behind. Its packets now arrive translated, and would collide with the old entry.
-            replace(netlink, &direct)?;
-        } else {
-            *entry = direct;
-        }
-    }
-    Ok(entries)
-}
-
-fn list(
+pub(crate) fn list(
     netlink: &mut Netlink,
     is_wanted: impl Fn(&TrackedConnection) -> bool,
 ) -> io::Result<Vec<TrackedConnection>> {
@@ -106,35 +51,8 @@ fn list(
     Ok(entries)
 }
 
-/// Creates the entries in the calling thread's namespace, replacing those that the guest's first packets or an earlier stay created.
-pub(crate) fn import(
-    netlink: &mut Netlink,
-    network: &Network,
-    host: IpAddr,
-    entries: &[TrackedConnection],
-) -> io::Result<()> {
-    let is_redirected = |entry: &TrackedConnection| entry.original[1] != entry.translated[1];
-    let key = |entry: &TrackedConnection| (entry.tcp_state.is_some(), entry.translated);
-    let present = list(netlink, |entry| is_redirected(entry) || entry.mark & TO_FRONT != 0)?;
-    let redirected: HashSet<_> =
-        present.iter().chain(entries.iter().filter(|entry| is_redirected(entry))).map(key).collect();
-    // A member that joins its client or its front must not replace their entry, which has the translation or the return path.
-    let wanted = entries.iter().filter(|entry| is_redirected(entry) || !redirected.contains(&key(entry)));
-    // Nor may a guest that joins its NAT gateway.
-    let routes = RouteTables::of(network);
-    let is_translated_here =
-        |[from, to]: [IpAddr; 2]| routes.router_for(from, to).and_then(Router::local_nat).is_some();
-    // A connection that leads back to this host, but to none of its fronts, has come through one of its routers.
-    let own_mark = host_marks(network, host).remove(&host);
-    wanted.filter(|entry| !is_translated_here(entry.ends())).try_for_each(|entry| {
-        let mark =
-            if Some(entry.mark & !REVOKED_MARK) == own_mark { entry.mark & REVOKED_MARK } else { entry.mark };
-        replace(netlink, &TrackedConnection { mark, ..*entry })
-    })
-}
-
 /// Creates an entry in place of those that match the same packets.
-fn replace(netlink: &mut Netlink, entry: &TrackedConnection) -> io::Result<()> {
+pub(crate) fn replace(netlink: &mut Netlink, entry: &TrackedConnection) -> io::Result<()> {
     let [from, to] = entry.translated;
     for ends in [entry.original, [to, from]] {
         match netlink.change(&entry.request(DELETE, attribute(ORIGINAL, &entry.tuple(ends)))) {
@@ -178,17 +96,6 @@ fn parse(attributes: &[u8]) -> Option<TrackedConnection> {
 }
 
 impl TrackedConnection {
-    /// Returns the addresses of the client and of the server.
-    fn ends(&self) -> [IpAddr; 2] {
-        [self.original[0].ip(), self.translated[1].ip()]
-    }
-
-    fn router_path<'a>(&self, network: &Network, routes: &RouteTables<'a>) -> RouterPath<'a> {
-        let ([from, to], dialled) = (self.ends(), self.original[1].ip());
-        let is_external = self.mark & KINDS != 0 || dialled != to && network.balancer_at(dialled).is_none();
-        if is_external { RouterPath::default() } else { routes.path(from, to) }
-    }
-
     fn request(&self, kind: u16, attributes: Vec<u8>) -> ConntrackRequest {
         let family = if self.original[0].is_ipv4() { 2 } else { 10 };
         ConntrackRequest { kind, payload: [vec![family, 0, 0, 0], attributes].concat() }

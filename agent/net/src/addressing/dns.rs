@@ -28,10 +28,9 @@ use tokio::time::timeout;
 
 use self::slots::QuerySlots;
 use self::upstream::Upstream;
+use crate::addressing::responders::dns::{DnsRecords, Query, Transport};
 use crate::addressing::{ResponderState, into_tokio};
-use crate::edge::RESOLVERS;
-use crate::responders::dns::{DnsRecords, Query, Transport};
-use crate::routing::{HOST, HOST_V6};
+use crate::network::reserved::{HOST, HOST_V6, RESOLVERS};
 
 const PORT: u16 = 53;
 

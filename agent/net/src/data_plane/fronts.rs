@@ -15,11 +15,10 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use ipnet::IpNet;
+use uuid::Uuid;
 
-use super::health::HealthResults;
-use super::in_service::MembersInService;
-use super::proxy_addresses;
-use crate::Mac;
+use crate::balancing::in_service::MembersInService;
+use crate::balancing::proxy_addresses;
 use crate::data_plane::DataPlane;
 use crate::error::{Error, ErrorContext as _};
 use crate::firewall::fronts;
@@ -28,13 +27,13 @@ use crate::kernel::links::{self, Link, LinkSettings, with_links};
 use crate::kernel::namespace::{Namespace, in_namespace, sysctl};
 use crate::kernel::netlink::Netlink;
 use crate::kernel::tables::{ForwardingTables, GATEWAY_V6, NextHop};
-use crate::network::{Balancer, Front, Network};
+use crate::network::connection::{Connection, Verdict};
+use crate::network::health::HealthResults;
+use crate::network::mac::Mac;
+use crate::network::reserved::{FRONT_PREFIX, LOOPBACK};
+use crate::network::{Front, Network};
 use crate::proxy::config::ProxyConfig;
-use crate::routing::LOOPBACK;
-use crate::verdict::{Connection, Verdict};
-
-/// Name prefix of the devices that lead from a network to its fronts.
-pub(crate) const DEVICE_PREFIX: &str = "frt";
+use crate::proxy::{ProxyState, ProxyTraffic};
 
 /// The device that leads from a front to its network.
 const NETWORK_DEVICE: &str = "eth0";
@@ -53,14 +52,17 @@ const SYSCTLS: [(&str, &str); 9] = [
     ("ipv6/conf/all/forwarding", "1"),
 ];
 
-impl Balancer {
-    /// Returns the name of the network's device that leads to this balancer's front. It also names the front's namespace and rules.
-    pub(crate) fn front_device(&self) -> String {
-        format!("{DEVICE_PREFIX}{}", &self.uid.simple().to_string()[20..])
-    }
-}
-
 impl DataPlane {
+    /// Returns the state and the counters of this host's proxies, by balancer. A proxy is absent until its first start has an outcome.
+    pub fn proxies(&self) -> BTreeMap<Uuid, (ProxyState, ProxyTraffic)> {
+        self.proxies.states()
+    }
+
+    /// Returns the first token of each ACME order whose challenges a balancer's proxy answers by now.
+    pub fn acme_tokens(&self, balancer: Uuid) -> Vec<String> {
+        self.proxies.acme_tokens(balancer)
+    }
+
     /// Creates the fronts that this host has in `network`, whose namespace is at `path`, and removes all others.
     pub(crate) fn apply_fronts(
         &self,
@@ -145,7 +147,7 @@ impl DataPlane {
         let action = || "remove the front of a load balancer".to_owned();
         let links = in_namespace(path, || with_links(|_, links| Ok(links.clone())).with_action(action))?;
         for (device, link) in
-            links.iter().filter(|(name, _)| name.starts_with(DEVICE_PREFIX) && !keep.contains(name))
+            links.iter().filter(|(name, _)| name.starts_with(FRONT_PREFIX) && !keep.contains(name))
         {
             // The device is the only record of the front, so it goes last. The open file keeps the kernel from deleting it first.
             let front = self.front_namespace(device);

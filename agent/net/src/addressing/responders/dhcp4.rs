@@ -9,10 +9,10 @@ use uuid::Uuid;
 
 use super::LEASE;
 use super::dns::DOMAIN;
-use crate::Mac;
-use crate::edge::RESOLVER;
 use crate::network::Network;
-use crate::routing::{HOST, gateway};
+use crate::network::mac::Mac;
+use crate::network::reserved::{HOST, RESOLVER};
+use crate::routing::gateway;
 
 /// Byte ranges of the message fields.
 const TRANSACTION: std::ops::Range<usize> = 4..8;

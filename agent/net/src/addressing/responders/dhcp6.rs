@@ -4,9 +4,9 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use super::LEASE;
 use super::dns::DOMAIN;
-use crate::Mac;
-use crate::edge::RESOLVER_V6;
 use crate::network::LocalNic;
+use crate::network::mac::Mac;
+use crate::network::reserved::RESOLVER_V6;
 
 /// Message types.
 pub(super) const SOLICIT: u8 = 1;

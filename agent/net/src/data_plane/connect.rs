@@ -9,7 +9,7 @@ use crate::data_plane::DataPlane;
 use crate::error::{Error, ErrorContext as _};
 use crate::kernel::namespace::in_namespace;
 use crate::network::Network;
-use crate::routing::{HOST, HOST_V6};
+use crate::network::reserved::{HOST, HOST_V6};
 
 impl DataPlane {
     /// Connects to a guest, bypassing security groups. The caller must have authorised the user.

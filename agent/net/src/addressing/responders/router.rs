@@ -1,6 +1,6 @@
 //! Router advertisements: the host is the default router, and DHCPv6 assigns the addresses.
 
-use crate::Mac;
+use crate::network::mac::Mac;
 
 /// ICMPv6 type of a router solicitation.
 pub(crate) const SOLICITATION: u8 = 133;

@@ -4,7 +4,7 @@ use super::dhcp4::{ACK, DISCOVER, MESSAGE_TYPE, NAK, OFFER, REQUEST};
 use super::dhcp6::{ADDRESS, ADVERTISE, ASSOCIATION, ASSOCIATION_HEADER, CLIENT_ID, DNS, SOLICIT};
 use super::dns::{DnsRecords, Query, Transport};
 use super::*;
-use crate::edge::RESOLVER_V6;
+use crate::network::reserved::RESOLVER_V6;
 use crate::network::tests::{network, spec};
 
 fn dhcp_request(mac: [u8; 6], kind: u8, options: &[u8]) -> Vec<u8> {
@@ -59,7 +59,7 @@ fn dhcp6_provides_dns_to_ipv6_only_guests() {
     let mut question = vec![SOLICIT, 1, 2, 3];
     dhcp6::push_option(&mut question, CLIENT_ID, &[1]);
     let mut nic = network().nics[0].clone();
-    let response_for = |nic: &crate::LocalNic| {
+    let response_for = |nic: &crate::network::LocalNic| {
         dhcp6::option(&dhcp6::respond(nic, &question).unwrap()[4..], DNS).map(<[u8]>::to_vec)
     };
     assert_eq!(response_for(&nic), None);

@@ -16,8 +16,9 @@ use crate::kernel::links::{self, LinkSettings, Tunnel, VXLAN_PORT, with_links};
 use crate::kernel::namespace::{Namespace, in_namespace, sysctl};
 use crate::kernel::netlink::Netlink;
 use crate::kernel::tables::ForwardingTables;
-use crate::mac::Mac;
-use crate::routing::{TUNNEL, router};
+use crate::network::mac::Mac;
+use crate::network::reserved::TUNNEL;
+use crate::routing::router;
 
 /// The controllers allocate only higher VNIs to networks.
 const VNI: u32 = 4095;
