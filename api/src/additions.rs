@@ -117,8 +117,8 @@ impl OlderClient {
             all.retain(|key, _| !settings::is_superseded(kind, key, &body["spec"]));
         });
         // Any other object that the body omits is removed with all its members, but an omitted quota is an empty one.
-        if kept.get("quota").is_some() {
-            settings::add(body, "spec", "quota", &serde_json::json!({}));
+        for quota in ["quota", "extendedQuota"].into_iter().filter(|quota| kept.get(quota).is_some()) {
+            settings::add(body, "spec", quota, &serde_json::json!({}));
         }
         self.keep(schema, &kept, &mut body["spec"], "/spec");
     }

@@ -189,7 +189,7 @@ pub(crate) async fn delete(session: &Session<'_>, format: Format, delete: &Delet
     let has_parts = kind.parts() != rempart_api::Parts::No && kind != Kind::Instance;
     if dry_run && !has_parts {
         return Err(Failure::usage(
-            "--dry-run applies only to networks, workspaces, load balancers and NAT gateways",
+            "--dry-run applies only to networks, workspaces and other kinds that are deleted with their parts",
         )
         .next("For an instance with its parts: rempart remove NAME --dry-run"));
     }

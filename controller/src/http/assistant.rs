@@ -212,12 +212,12 @@ impl rempart_mcp::Assistant for InProcessClient {
             "get" => {
                 let args: ResourceArgs = parse_arguments(arguments)?;
                 let urn = self.urn(&args.kind, &args.name)?;
-                self.read(&path_of(&urn)).await
+                self.read(&path_of(&urn)).await.map(for_assistant)
             }
             "explain" => {
                 let args: ResourceArgs = parse_arguments(arguments)?;
                 let urn = self.urn(&args.kind, &args.name)?;
-                self.read(&explanation_of(&urn)).await
+                self.read(&explanation_of(&urn)).await.map(for_assistant)
             }
             "trace" => {
                 let traced: TraceArgs = parse_arguments(arguments)?;
@@ -237,6 +237,7 @@ impl rempart_mcp::Assistant for InProcessClient {
                 let query = query.collect::<Vec<_>>().join("&");
                 self.read(&format!("{}?{query}", explanation_of(&self.urn("instance", &name_in_path(from))?)))
                     .await
+                    .map(for_assistant)
             }
             "logs" => {
                 let LogsArgs { name } = parse_arguments(arguments)?;
@@ -254,6 +255,11 @@ impl rempart_mcp::Assistant for InProcessClient {
             _ => Err(format!("unknown tool {tool:?}")),
         }
     }
+}
+
+fn for_assistant(response: String) -> String {
+    serde_json::from_str(&response)
+        .map_or(response, |json| rempart_mcp::without_message_ids(json).to_string())
 }
 
 fn path_of(urn: &Urn) -> String {
@@ -288,5 +294,5 @@ fn summary_line(view: &Value) -> String {
             part.remove(left_out);
         }
     }
-    short.to_string()
+    rempart_mcp::without_message_ids(short).to_string()
 }

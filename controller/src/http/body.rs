@@ -153,14 +153,14 @@ fn labels(json: &serde_json::Map<String, Value>) -> Result<StringMap, ApiError> 
 }
 
 pub(super) fn too_many_labels(count: usize) -> ApiError {
-    invalid("/labels", &message!("field.too-many-labels", "has {count} labels; the limit is {MAX_LABELS}"))
+    invalid("/labels", message!("field.too-many-labels", "has {count} labels; the limit is {MAX_LABELS}"))
 }
 
 fn map(json: &serde_json::Map<String, Value>, name: &str) -> Result<StringMap, ApiError> {
     match json.get(name) {
         None | Some(Value::Null) => Ok(StringMap::new()),
         Some(value) => serde_json::from_value(value.clone())
-            .map_err(|_| wrong_type(&format!("/{name}"), &string_map_error(value))),
+            .map_err(|_| wrong_type(&format!("/{name}"), string_map_error(value))),
     }
 }
 
@@ -168,7 +168,7 @@ fn map(json: &serde_json::Map<String, Value>, name: &str) -> Result<StringMap, A
 fn string_map_error(value: &Value) -> Message {
     let must = message!("field.string-map-required", "must be an object of strings");
     let other = value.as_object().and_then(|map| map.iter().find(|(_, value)| !value.is_string()));
-    let Some((key, value)) = other else { return must.to_owned() };
+    let Some((key, value)) = other else { return must };
     let key: String = key.chars().take(63).collect();
     match value {
         Value::Number(_) | Value::Bool(_) => {

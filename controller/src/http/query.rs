@@ -68,7 +68,7 @@ pub(super) fn page(query: &str, headers: &HeaderMap) -> Result<Page, ApiError> {
 pub(super) fn reference(query: &str) -> Result<Option<Urn>, ApiError> {
     let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
     let mut refs = pairs.filter(|(name, _)| decode(name, true).is_some_and(|name| name == "ref"));
-    let refuse = |why: Message| Err(ApiError::InvalidParameter("ref".to_owned(), why.to_owned()));
+    let refuse = |why: Message| Err(ApiError::InvalidParameter("ref".to_owned(), why));
     match (refs.next(), refs.next()) {
         (None, _) => Ok(None),
         (Some(_), Some(_)) => refuse(message!("field.given-twice", "is specified twice")),
@@ -86,7 +86,7 @@ pub(super) fn reference(query: &str) -> Result<Option<Urn>, ApiError> {
 pub(super) fn connection(query: &str) -> Result<Option<Connection>, ApiError> {
     let (mut to, mut port, mut protocol, mut inbound) = (None, None, None, false);
     for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
-        let refuse = |why: Message| ApiError::InvalidParameter(name.to_owned(), why.to_owned());
+        let refuse = |why: Message| ApiError::InvalidParameter(name.to_owned(), why);
         let value = decode(value, true).ok_or_else(|| {
             refuse(message!("field.invalid-encoding", "is not valid percent-encoded UTF-8"))
         })?;

@@ -234,8 +234,7 @@ struct DeclaredUpload {
 
 impl DeclaredUpload {
     fn parse(query: &str, headers: &HeaderMap) -> Result<DeclaredUpload, ApiError> {
-        let bad =
-            |parameter: &str, why: Message| ApiError::InvalidParameter(parameter.to_owned(), why.to_owned());
+        let bad = |parameter: &str, why: Message| ApiError::InvalidParameter(parameter.to_owned(), why);
         let (mut sha256, mut format, mut virtual_size_bytes) = (None, None, None);
         let mut encrypt = None;
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {

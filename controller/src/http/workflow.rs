@@ -74,8 +74,7 @@ fn mode(query: &str) -> Result<Mode, ApiError> {
     let mut mode = Mode::Run;
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        let refuse =
-            |why: Message| ApiError::InvalidParameter(name.chars().take(64).collect(), why.to_owned());
+        let refuse = |why: Message| ApiError::InvalidParameter(name.chars().take(64).collect(), why);
         mode = match (name, &*query::decode(value, true).unwrap_or_default()) {
             ("dryRun", "false") => mode,
             ("dryRun" | "plan", _) if mode != Mode::Run => {

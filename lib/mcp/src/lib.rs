@@ -23,7 +23,9 @@ use rmcp::{ErrorData, ServerHandler, ServiceExt as _};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-pub use tools::{LOG_BYTES, ListArgs, LogsArgs, MAX_LISTED, ResourceArgs, TraceArgs, as_data};
+pub use tools::{
+    LOG_BYTES, ListArgs, LogsArgs, MAX_LISTED, ResourceArgs, TraceArgs, as_data, without_message_ids,
+};
 
 /// The server instructions that an assistant receives at initialisation.
 const INSTRUCTIONS: &str = "Rempart manages instances (virtual machines), volumes and networks. To diagnose a problem, use \

@@ -175,3 +175,29 @@ fn tool(name: &str, description: &str, properties: &Value, required: &[&str], hi
     });
     json!({ "name": name, "description": description, "inputSchema": schema, "annotations": hints })
 }
+
+/// Removes the message ids from a resource, an explanation or a trace. They would only repeat its texts in the assistant's context.
+pub fn without_message_ids(mut response: Value) -> Value {
+    let Value::Object(members) = &mut response else { return response };
+    members.retain(|name, _| !["messageId", "waitsForId", "nextId"].contains(&name.as_str()));
+    for (name, value) in members {
+        match (name.as_str(), value) {
+            ("status" | "step", value) => *value = without_message_ids(value.take()),
+            ("steps", Value::Array(steps)) => {
+                steps.iter_mut().for_each(|step| *step = without_message_ids(step.take()))
+            }
+            _ => {}
+        }
+    }
+    response
+}
+
+#[test]
+fn message_ids_are_removed_but_labels_of_that_name_are_kept() {
+    let id = serde_json::json!({"messageId": "x"});
+    let response = serde_json::json!({"labels": id, "status": id, "steps": [id], "step": {"nextId": 1}});
+    assert_eq!(
+        without_message_ids(response),
+        serde_json::json!({"labels": id, "status": {}, "steps": [{}], "step": {}})
+    );
+}

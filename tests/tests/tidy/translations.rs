@@ -186,8 +186,8 @@ fn declared_messages(tree: &SourceTree, findings: &mut Vec<Finding>) -> BTreeMap
 }
 
 /// Returns the argument indices that a translation uses, as in `{0}`, `{1!}` or `{2?host:hosts}`.
-fn arguments(translation: &str) -> impl Iterator<Item = usize> {
-    translation.split('{').skip(1).filter_map(|rest| rest.get(..1)?.parse().ok())
+fn arguments(translation: &str) -> impl Iterator<Item = Option<usize>> {
+    translation.split('{').skip(1).map(|rest| rest.get(..1).and_then(|index| index.parse().ok()))
 }
 
 /// Finds ids that are duplicated or missing in one language, and placeholders that have no argument.
@@ -223,10 +223,10 @@ fn compare_catalogues(english: &[CatalogueEntry], french: &[CatalogueEntry]) -> 
         .collect();
     for CatalogueEntry { id, text, location } in french {
         let Some(&count) = counts.get(id.as_str()) else { continue };
-        if let Some(index) = arguments(text).find(|index| *index >= count) {
+        if arguments(text).any(|index| index.is_none_or(|index| index >= count)) {
             findings.push(Finding::new(
                 location.clone(),
-                format!("uses {{{index}}}, but the English template of {id:?} has {count} placeholders"),
+                format!("has a placeholder without an argument; the English template of {id:?} has {count}"),
                 "the placeholder would be shown as empty text",
                 "number the placeholders from {0}, in the order of the English template",
             ));
@@ -317,5 +317,6 @@ fn mismatches_between_sources_and_catalogues_are_found() {
     check(source, english, "{}", 1);
     check("", "{}", french, 1);
     check(source, english, &french.replace("{1}", "{2!}"), 1);
+    check(source, english, &french.replace("{1}", "{}"), 1);
     check(source, english, &french.repeat(2), 1);
 }

@@ -35,7 +35,7 @@ const isPlain = (value: string) => !PROSE.test(value.replace(/"(?:[^"\\]|\\.)*"/
 
 export type Translate = (text: string, id?: MessageId) => string | undefined;
 
-/** The ids of the templates that translate the punctuation between two messages. */
+/** The punctuation between two messages, with the id of a template that consists of it once its arguments are left out. */
 const SEPARATORS = new Map([
   ["; ", "list.semicolon"],
   [": ", "field.invalid"],

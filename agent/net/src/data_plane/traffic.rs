@@ -1,4 +1,4 @@
-//! Reads the kernel's traffic counters of NICs.
+//! Reads the kernel's counters of NICs, load balancers, NAT gateways, connections and the provider interface.
 
 use std::collections::BTreeMap;
 use std::path::Path;

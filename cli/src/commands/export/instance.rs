@@ -60,16 +60,19 @@ pub(super) fn only(found: ResourceList, chosen: &[String]) -> Result<ResourceLis
         used.extend(referred(&view.spec["nicRef"], Kind::Nic, urn));
         used.extend(referred(&view.spec["publicIpRef"], Kind::PublicIp, urn));
     }
-    let own = [
-        Kind::Instance,
-        Kind::LoadBalancer,
-        Kind::Certificate,
-        Kind::BlockStorage,
-        Kind::Nic,
-        Kind::PublicIp,
-        Kind::BackupSchedule,
+    let shared = [
+        Kind::Network,
+        Kind::InternetGateway,
+        Kind::SecurityGroup,
+        Kind::SecurityGroupRule,
+        Kind::NatGateway,
     ];
-    Ok(found.into_iter().filter(|(urn, _)| !own.contains(&urn.kind()) || used.contains(urn)).collect())
+    let is_shared = |kind: Kind| {
+        kind.info().scope != rempart_api::Scope::Workspace
+            || shared.contains(&kind)
+            || kind.export().order().is_none()
+    };
+    Ok(found.into_iter().filter(|(urn, _)| is_shared(urn.kind()) || used.contains(urn)).collect())
 }
 
 impl Exporter<'_> {

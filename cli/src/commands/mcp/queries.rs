@@ -37,7 +37,8 @@ pub(super) async fn list(session: &Session<'_>, many: &ListArgs) -> Result<Strin
 }
 
 pub(super) async fn get(session: &Session<'_>, one: &ResourceArgs) -> Result<String> {
-    let view = session.get(&session.urn(kind(&one.kind)?, &one.name)?).await?;
+    let mut view = session.get(&session.urn(kind(&one.kind)?, &one.name)?).await?;
+    view.status = view.status.map(rempart_mcp::without_message_ids);
     output::yaml_text(&view)
 }
 

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use rempart_api::fields::inlined_schema;
 use rempart_api::region::RegionSpec;
 use rempart_api::{Kind, Urn};
 
@@ -32,7 +33,7 @@ impl Tx {
         }
     }
 
-    /// Refuses to remove a zone that is not empty. Scans all objects, but only if a zone is being removed.
+    /// Refuses to remove a zone that is not empty. Scans all objects of zonal kinds, but only if a zone is being removed.
     pub(crate) fn check_left_zones(
         &self,
         urn: &Urn,
@@ -56,7 +57,9 @@ impl Tx {
 /// Everything in a zone, hosts first.
 fn objects_in_zone<'a>(state: &'a State, zone: &'a str) -> impl Iterator<Item = &'a Object> + 'a {
     let kinds = [Kind::Host].into_iter().chain(Kind::stored().filter(|kind| *kind != Kind::Host));
-    let all = kinds.flat_map(|kind| state.of_kind(kind)).map(|object| &**object);
+    let has_zone =
+        |kind: &Kind| inlined_schema(*kind).is_some_and(|spec| spec["properties"].get("zone").is_some());
+    let all = kinds.filter(has_zone).flat_map(|kind| state.of_kind(kind)).map(|object| &**object);
     all.filter(move |object| object.spec.zone() == Some(zone))
 }
 

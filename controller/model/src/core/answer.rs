@@ -45,7 +45,16 @@ pub enum RecordedAnswer {
     /// See [`Answer::Accepted`].
     Accepted,
     /// The command was refused.
-    Refused(Refusal),
+    Refused(#[serde(serialize_with = "write_without_id")] Refusal),
+}
+
+/// Only the text of a message is kept and stored, so ids need no cluster version.
+fn without_id(refusal: &Refusal) -> Refusal {
+    Refusal { detail: refusal.detail.as_str().into(), ..refusal.clone() }
+}
+
+fn write_without_id<S: serde::Serializer>(refusal: &Refusal, serializer: S) -> Result<S::Ok, S::Error> {
+    without_id(refusal).serialize(serializer)
 }
 
 impl RecordedAnswer {
@@ -56,13 +65,7 @@ impl RecordedAnswer {
             }
             Ok(Answer::Accepted) => Some(RecordedAnswer::Accepted),
             Ok(Answer::Done) => None,
-            Err(refusal) => {
-                // Only the text is stored, so ids need no cluster version.
-                Some(RecordedAnswer::Refused(Refusal {
-                    detail: refusal.detail.as_str().into(),
-                    ..refusal.clone()
-                }))
-            }
+            Err(refusal) => Some(RecordedAnswer::Refused(without_id(refusal))),
         }
     }
 }

@@ -31,11 +31,11 @@ pub(super) fn explain(state: &State, object: &Object) -> Option<Explanation> {
     if some.is_empty() {
         return None;
     }
-    let more = if dangling.next().is_some() { "; and more" } else { "" };
+    let some = Message::join(some, "; ");
+    let all = if dangling.next().is_some() { message!("list.further", "{some}; and more") } else { some };
     let message = message!(
         "status.dangling-reference-hint",
-        "{}{more}. The reference takes effect again once a resource with that name exists.",
-        Message::join(some, "; ")
+        "{all}. The reference takes effect again once a resource with that name exists."
     );
     Some(Explanation::shared("ReferenceLost", message))
 }

@@ -26,7 +26,7 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
                 "instance.host-without-networking",
                 "The instance's NICs and addresses are reserved, but networking is not enabled on its host."
             ),
-            format!("Set tunnel-address in the agent settings of {host}.").into(),
+            message!("host.set-setting", "Set {} in the agent settings of {host}.", "tunnel-address"),
         );
     }
     if instance.power.on && instance.hardware.as_ref().is_some_and(|hardware| hardware.nics.is_empty()) {
@@ -58,7 +58,7 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
                 "instance.no-external-network",
                 "The instance's public IP is unreachable because its host has no external connectivity."
             ),
-            format!("Set provider-interface in the agent settings of {host}.").into(),
+            message!("host.set-setting", "Set {} in the agent settings of {host}.", "provider-interface"),
         );
     }
     (nics.len() > 1).then(|| explain_routes(state, &GuestRoutes::of(state, object))).flatten()

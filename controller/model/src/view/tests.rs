@@ -239,7 +239,10 @@ fn every_status_matches_its_api_type() {
             }
             _ => status_round_trip::<Status>(&view),
         };
-        assert_eq!(Some(&read), view.status.as_ref(), "{urn}");
+        // Every status may have this member, which only the web console reads.
+        let mut sent = view.status.unwrap();
+        sent.as_object_mut().unwrap().remove("messageId");
+        assert_eq!(read, sent, "{urn}");
     }
     let spec: InstanceSpec = view_as(&world, world.get(&instance("vm")), &instance("vm")).spec_as().unwrap();
     assert_eq!(&*spec.zone, "a");

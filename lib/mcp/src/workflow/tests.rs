@@ -20,7 +20,7 @@ fn dry_run(changes: &[(ChangeAction, Kind, &str, Option<api::KeepReason>)]) -> a
 fn every_workflow_is_an_action_whose_schema_matches_its_parser() {
     let schema = options_schema();
     let alternatives = schema["anyOf"].as_array().unwrap();
-    for (name, kinds) in Workflow::ROUTES.into_iter().filter(|(name, kinds)| {
+    for (name, kinds) in Workflow::table().iter().map(|row| (row.name, row.kinds)).filter(|(name, kinds)| {
         *name != "edit-routes"
             && !matches!(kinds, [Kind::ModelEndpoint | Kind::LoadBalancer | Kind::NatGateway])
     }) {

@@ -46,7 +46,7 @@ fn a_status_has_the_id_of_its_readers_explanation() {
     let mut world = World::for_workflows();
     world.created(
         &rempart_api::Urn::in_tenant(rempart_api::Kind::InstanceSku, "public", "huge"),
-        json!({"vCPU": 200, "ram": 1}),
+        json!({"vCPU": 60, "ram": 1}),
     );
     let waiting = world.launched("web", json!({"sku": "huge"}));
     let without_host_names =

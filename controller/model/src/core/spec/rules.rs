@@ -29,7 +29,7 @@ pub(crate) trait SpecRules {
     /// Returns the spec without the secrets that even its readers must not see; `None` to show it whole.
     fn redacted(&self) -> Option<Spec>;
 
-    /// Returns the zone that the resource keeps from being removed.
+    /// Returns the field `zone`, if the resource keeps that zone from being removed.
     fn zone(&self) -> Option<&str>;
 
     /// Completes a valid PUT: checks `object` against other resources, assigns its data, and writes it.

@@ -1,4 +1,4 @@
-//! Validates the spec of a model endpoint.
+//! Rules for model endpoints. They have no `zone` hook, because their instances hold the zone.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Validates load balancers.
+//! Rules for load balancers.
 
 mod frontends;
 

@@ -1,4 +1,4 @@
-//! Validates certificates. The service checks an upload's content, because that needs the clear key and the clock.
+//! Rules for certificates. The service checks an upload's content, because that needs the clear key and the clock.
 
 use rempart_api::Urn;
 use rempart_api::certificate::CertificateSpec;

@@ -1,4 +1,4 @@
-//! Validates NAT gateways.
+//! Rules for NAT gateways.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

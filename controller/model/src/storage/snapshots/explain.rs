@@ -1,4 +1,4 @@
-//! The status fields of a snapshot, and the explanation of its pending work.
+//! Explains the pending work of a snapshot.
 
 use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
 use crate::core::object::{Object, SnapshotDetail};
