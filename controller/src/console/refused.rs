@@ -64,12 +64,10 @@ impl From<Status> for ConsoleError {
 impl From<ServiceError> for ConsoleError {
     fn from(error: ServiceError) -> ConsoleError {
         match error {
-            ServiceError::Revoked => {
-                ConsoleError::Token("the token, or the key of its service account, has been revoked".to_owned())
-            }
-            ServiceError::Forbidden => ConsoleError::Forbidden(
-                "you do not have permission to do this; ask an owner of the tenant, or the operator of this cloud".to_owned(),
+            ServiceError::Revoked => ConsoleError::Token(
+                "the token, or the key of its service account, has been revoked".to_owned(),
             ),
+            ServiceError::Forbidden => ConsoleError::Forbidden(ServiceError::FORBIDDEN.into()),
             ServiceError::Refused(refusal) if refusal.class == RefusalClass::NotFound => {
                 ConsoleError::NotFound(refusal.detail.into())
             }

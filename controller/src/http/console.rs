@@ -35,6 +35,7 @@ use super::problem::{ApiError, StatusTable};
 use super::{HttpSettings, caller, uncached};
 use crate::auth::AuthError;
 use crate::console::{ConsoleError, ConsoleKind, ConsoleStream};
+use crate::service::ServiceError;
 
 /// Path of a console of one kind.
 pub(super) const CONSOLE: &str =
@@ -215,6 +216,10 @@ impl From<ConsoleError> for ApiError {
         use StatusCode as S;
         let (status, class) = match &refused {
             ConsoleError::Token(why) => return ApiError::Unauthenticated(AuthError::invalid(why.clone())),
+            // Only the text crosses between controllers, but an outsider must get the same response as on any other route.
+            ConsoleError::Forbidden(why) if ServiceError::FORBIDDEN == *why => {
+                return ApiError::Service(ServiceError::Forbidden);
+            }
             ConsoleError::Forbidden(why) => {
                 let forbidden = ApiError::Custom(S::FORBIDDEN, P::Forbidden, why.clone().into());
                 return ApiError::Coded(ErrorCode::PermissionDenied, Box::new(forbidden));

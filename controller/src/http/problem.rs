@@ -197,14 +197,9 @@ impl ApiError {
                 );
                 (S::UNAUTHORIZED, P::Unauthorized, why)
             }
-            ApiError::Service(ServiceError::Forbidden) => (
-                S::FORBIDDEN,
-                P::Forbidden,
-                message!(
-                    "request.forbidden",
-                    "you do not have permission to do this; ask an owner of the tenant, or the operator of this cloud"
-                ),
-            ),
+            ApiError::Service(ServiceError::Forbidden) => {
+                (S::FORBIDDEN, P::Forbidden, ServiceError::FORBIDDEN)
+            }
             ApiError::Service(ServiceError::Parameter { parameter, why }) => {
                 let detail = message!("request.query-parameter", "query parameter {parameter}: {why}");
                 sources.push(ProblemSource { pointer: String::new(), parameter });

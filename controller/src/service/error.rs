@@ -1,6 +1,6 @@
 //! Errors of service calls.
 
-use rempart_model::Refusal;
+use rempart_model::{Message, Refusal, message};
 use serde::{Deserialize, Serialize};
 
 use crate::raft::ProposeError;
@@ -28,6 +28,14 @@ pub enum ServiceError {
     /// A control plane fault.
     #[error(transparent)]
     Fault(Fault),
+}
+
+impl ServiceError {
+    /// The message of [`ServiceError::Forbidden`], which is the same on every route.
+    pub const FORBIDDEN: Message = message!(
+        "request.forbidden",
+        "you do not have permission to do this; ask an owner of the tenant, or the operator of this cloud"
+    );
 }
 
 impl From<Refusal> for ServiceError {

@@ -58,7 +58,6 @@ const UNTRANSLATED: Exceptions = &[
     ("controller/model/src/fleet/orphans", "orphans, which only the CLI shows"),
     ("controller/model/src/fleet/placement/apply.rs", "refusals of the leader's entries"),
     ("controller/model/src/invariants", "violations, which only tests report"),
-    ("controller/model/src/network/explain.rs", "details for operators"),
     ("controller/model/src/network/host_addresses.rs", "refusals for a joining agent"),
     ("controller/model/src/network/policy/", "the network policy, which only the CLI changes"),
     ("controller/model/src/storage/backups/target_reports.rs", "refusals of the hosts' entries"),

@@ -50,6 +50,6 @@ fn a_status_has_the_id_of_its_readers_explanation() {
     );
     let waiting = world.launched("web", json!({"sku": "huge"}));
     let without_host_names =
-        json!({"id": "placement.no-fit", "args": [{"id": "placement.too-small", "args": ["1"]}]});
+        json!({"id": "placement.no-fit", "args": [{"id": "placement.no-cpu", "args": ["1"]}]});
     assert_eq!(world.status(&waiting)["messageId"], without_host_names);
 }
