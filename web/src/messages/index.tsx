@@ -22,11 +22,18 @@ async function load(): Promise<void> {
 const untranslated = new Set<string>();
 export const languageOf = (text: string | undefined) => (text && untranslated.has(text) ? "en" : undefined);
 
-/** The ids of the warnings that were received. Pages merge and compare warnings as plain texts. */
+/** The ids of the latest warnings, oldest first. Pages merge and compare warnings as plain texts. */
 const warningIds = new Map<string, MessageId | undefined>();
+/** More warnings than a page shows at once. One whose id has been dropped is still translated by its text. */
+const MAX_WARNING_IDS = 500;
 
 export function rememberWarnings<Body extends { warnings?: string[]; warningIds?: MessageId[] }>(body: Body): Body {
-  body.warnings?.forEach((text, at) => warningIds.set(text, body.warningIds?.[at]));
+  body.warnings?.forEach((text, at) => {
+    // A repeated warning becomes the newest.
+    warningIds.delete(text);
+    warningIds.set(text, body.warningIds?.[at]);
+  });
+  for (const text of [...warningIds.keys()].slice(0, -MAX_WARNING_IDS)) warningIds.delete(text);
   return body;
 }
 
