@@ -82,7 +82,7 @@ export function DeleteAction({ view, hint, notice, words }: DeleteProps) {
   const kind = view.metadata.kind as MenuKind;
   const { word, ownsParts } = DECLARATIONS[kind];
   const common = { typed: name, onDone: () => navigate(listUrl(kind, view.metadata)) };
-  if (!ownsParts) return <DeleteButton {...common} view={view} kind={kind} isProminent children={hint} />;
+  if (!ownsParts) return <DeleteButton {...common} view={view} isProminent hint={hint} />;
   return (
     <WorkflowButton
       {...common}

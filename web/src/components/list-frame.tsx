@@ -12,13 +12,12 @@ interface Props<R extends Resource<unknown, unknown>> extends Omit<ComponentProp
   intro?: string | undefined;
 }
 
-export function ListFrame<R extends Resource<unknown, unknown>>({ kind, scope, intro, empty, ...props }: Props<R>) {
-  const emptyContent = typeof empty === "string" ? <p>{empty}</p> : empty;
+export function ListFrame<R extends Resource<unknown, unknown>>({ kind, scope, intro, ...props }: Props<R>) {
   return (
     <>
       <h1>{kindTitle(kind)}</h1>
       {intro && <p>{intro}</p>}
-      <Listing<R> {...props} collection={collectionOfKind(kind, scope)} caption={kindTitle(kind)} empty={emptyContent} />
+      <Listing<R> {...props} collection={collectionOfKind(kind, scope)} caption={kindTitle(kind)} />
     </>
   );
 }

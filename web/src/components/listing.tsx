@@ -32,6 +32,8 @@ interface TableProps<R> {
   rows: readonly R[];
   keyOf: (row: R) => string;
   caption: string;
+  /** The text that replaces a table without rows. With `false`, nothing does. */
+  empty?: string | false;
   related?: ReadonlyMap<string, Resource>;
   /** Returns a remark that spans the table below a row, if that has one. */
   remark?: (row: R) => ComponentChildren;
@@ -39,7 +41,8 @@ interface TableProps<R> {
 
 const EMPTY: ReadonlyMap<string, Resource> = new Map();
 
-export function Table<R>({ columns, rows, keyOf, caption, related = EMPTY, remark }: TableProps<R>) {
+export function Table<R>({ columns, rows, keyOf, caption, empty, related = EMPTY, remark }: TableProps<R>) {
+  if (!rows.length && empty !== undefined) return empty ? <div class="empty">{empty}</div> : null;
   const kind = (column: Column<R>) => {
     const { title, wide, number } = column;
     return [wide && "wide", (number || (!title && column !== columns[0])) && "number"].filter(Boolean).join(" ") || undefined;
@@ -81,6 +84,11 @@ export function Table<R>({ columns, rows, keyOf, caption, related = EMPTY, remar
       </table>
     </div>
   );
+}
+
+/** A table whose rows are resources. */
+export function ResourceTable<R extends Any>(props: Omit<TableProps<R>, "keyOf">) {
+  return <Table {...props} keyOf={(view) => view.metadata.ref} />;
 }
 
 /** Returns whether a search is a label selector, such as `tier=web` or `!old`, rather than part of a name. */
@@ -214,16 +222,15 @@ export function Listing<R extends Any = Resource<unknown, Status>>({
       {!rows ? (
         !problem && <p class="waiting">{t.loading}</p>
       ) : rows.length ? (
-        <Table
+        <ResourceTable
           columns={actions ? [tick, ...columns] : columns}
           rows={rows}
-          keyOf={(view) => view.metadata.ref}
           caption={caption}
           related={items}
           remark={remark}
         />
       ) : (
-        <div class="empty">{search || after ? t.noResults : empty}</div>
+        <div class="empty">{search || after ? t.noResults : typeof empty === "string" ? <p>{empty}</p> : empty}</div>
       )}
       {!short && (after || next) && (
         <nav class="row" aria-label={t.pagination}>

@@ -26,15 +26,15 @@ export const deletionBlocker = (view: Resource<unknown, unknown>) =>
 
 interface DeleteButton extends Partial<Pick<ComponentProps<typeof DialogButton>, "blocked" | "title" | "typed" | "onDone">> {
   view: Resource<unknown, unknown>;
-  /** The kind as the CLI names it. */
-  kind: string;
+  /** The kind as the CLI names it, if that differs from the API. */
+  kind?: string;
   /** Whether the button is a main action of its page, instead of one in a list. */
   isProminent?: boolean;
   /** A description of the consequences. */
-  children: ComponentChildren;
+  hint: string;
 }
 
-export function DeleteButton({ view, kind, blocked, isProminent, children, ...props }: DeleteButton) {
+export function DeleteButton({ view, kind = view.metadata.kind, blocked, isProminent, hint, ...props }: DeleteButton) {
   const { name, ref } = view.metadata;
   return (
     <DialogButton
@@ -53,7 +53,7 @@ export function DeleteButton({ view, kind, blocked, isProminent, children, ...pr
       task={() => remove(ref)}
       {...props}
     >
-      <p>{children}</p>
+      <p>{hint}</p>
     </DialogButton>
   );
 }

@@ -11,6 +11,7 @@ import { ago, dateTime } from "../components/format";
 import { Table } from "../components/listing";
 import { setQuery, useUrl, type Params } from "../components/router";
 import { Search } from "../components/search";
+import { Section } from "../components/section";
 import { Badge } from "../components/state";
 import { ApiMessage } from "../messages";
 import { t } from "../locales/tenant";
@@ -141,9 +142,8 @@ export function RecentActivity({ tenant, about, metadata }: { tenant: string; ab
   }, [about, version, tick]);
   if (!rows.length) return null;
   return (
-    <section>
-      <h2>{t.nav.activity}</h2>
+    <Section title={t.nav.activity}>
       <Entries rows={rows} of={t.nav.activity} tenant={tenant} />
-    </section>
+    </Section>
   );
 }

@@ -3,6 +3,7 @@
 import { useState } from "preact/hooks";
 import { collection, nameOf } from "../api/path";
 import type { BackedUpVolume, Backup, Instance, Volume } from "../api/resource";
+import { actionsColumn, nameColumn, stateColumn } from "../components/columns";
 import { DialogButton } from "../components/dialog";
 import { command } from "../components/commands";
 import { CreateButton } from "../components/create-button";
@@ -11,9 +12,8 @@ import { Select, NameField, TextField } from "../components/field";
 import { ago, gigabytes, mebibytes, dateTime } from "../components/format";
 import { Listing, type Column } from "../components/listing";
 import { ResourcePicker } from "../components/resource-picker";
-import { DeleteButton, ResourceLink } from "../components/resource";
+import { DeleteButton } from "../components/resource";
 import type { Params } from "../components/router";
-import { State } from "../components/state";
 import { kindTitle } from "../locales/kinds";
 import { t } from "../locales/tenant";
 import { useNewVolume } from "./attach";
@@ -29,8 +29,8 @@ const restoreBlocker = ({ metadata, status }: Backup) =>
   metadata.deletedAt ? t.errors.deleting : status.storedMB === undefined && t.notReady;
 
 const columns: () => Column<Backup>[] = () => [
-  { title: t.name, cell: (view) => <ResourceLink view={view} /> },
-  { title: t.state, cell: (view) => <State view={view} /> },
+  nameColumn(),
+  stateColumn(),
   { title: t.source, cell: ({ spec }) => nameOf((spec.instanceRef ?? spec.blockStorageRef)?.resource ?? "") },
   { title: t.date, cell: ({ status }) => <RelativeTime at={status?.takenAt} />, wide: true },
   { title: t.verified, cell: ({ status }) => <RelativeTime at={status?.verifiedAt} /> },
@@ -41,21 +41,16 @@ const columns: () => Column<Backup>[] = () => [
     number: true,
     wide: true,
   },
-  {
-    title: "",
-    cell: (view) => (
-      <div class="row end">
-        {view.spec.instanceRef && <RestoreInstance view={view} blocked={restoreBlocker(view)} />}
-        {view.spec.instanceRef && <RestoreInPlace view={view} blocked={restoreBlocker(view)} />}
-        {view.status?.volumes?.map((volumeBackup) => (
-          <Restore key={volumeBackup.name} view={view} volumeBackup={volumeBackup} />
-        ))}
-        <DeleteButton view={view} kind="backup">
-          {t.deleteBackupHint}
-        </DeleteButton>
-      </div>
-    ),
-  },
+  actionsColumn((view) => (
+    <div class="row end">
+      {view.spec.instanceRef && <RestoreInstance view={view} blocked={restoreBlocker(view)} />}
+      {view.spec.instanceRef && <RestoreInPlace view={view} blocked={restoreBlocker(view)} />}
+      {view.status?.volumes?.map((volumeBackup) => (
+        <Restore key={volumeBackup.name} view={view} volumeBackup={volumeBackup} />
+      ))}
+      <DeleteButton view={view} hint={t.deleteBackupHint} />
+    </div>
+  )),
 ];
 
 export function RelativeTime({ at }: { at: string | undefined }) {
@@ -77,12 +72,7 @@ export function Backups({ params }: { params: Params }) {
       <p>{t.backupsIntro}</p>
       <Schedules scope={scope} />
       <h2>{t.backupList}</h2>
-      <Listing<Backup>
-        collection={collection("backups", scope)}
-        caption={t.backupList}
-        columns={columns()}
-        empty={<p>{t.noBackups}</p>}
-      >
+      <Listing<Backup> collection={collection("backups", scope)} caption={t.backupList} columns={columns()} empty={t.noBackups}>
         <TakeBackup scope={scope} />
       </Listing>
     </>

@@ -14,6 +14,7 @@ import { Commands, CopyButton, CodeDisclosure, createSnippets, writeSnippets, ty
 import { Editor, type LineMark } from "../components/editor";
 import { DeleteButton } from "../components/resource";
 import { useUrl } from "../components/router";
+import { Heading } from "../components/section";
 import { Explanation } from "../components/state";
 import { Warnings, useWriteWarnings } from "../components/warnings";
 import { t } from "../locales";
@@ -96,12 +97,7 @@ export function Document() {
       {current && <Explanation view={current as Resource<unknown, Status>} />}
       {text !== undefined && (
         <form onSubmit={submit}>
-          <div class="row">
-            <h2>{t.manifest}</h2>
-            <span class="end">
-              <CopyButton text={text} />
-            </span>
-          </div>
+          <Heading title={t.manifest} action={<CopyButton text={text} />} />
           <Editor label={t.manifest} value={text} onValue={setText} marks={marks} />
           <Warnings warnings={warnings} />
           <ErrorNotice>{problem}</ErrorNotice>
@@ -131,12 +127,10 @@ export function Document() {
               <span class="end">
                 <DeleteButton
                   view={current}
-                  kind={current.metadata.kind}
                   typed={current.metadata.name}
                   onDone={() => history.back()}
-                >
-                  {t.deleteResourceHint}
-                </DeleteButton>
+                  hint={t.deleteResourceHint}
+                />
               </span>
             )}
           </div>

@@ -6,26 +6,21 @@ import { usePolled } from "../api/poll";
 import type { Role, RoleAssignment, ServiceAccount, Tenant, TenantMemberList } from "../api/resource";
 import { useResource, useWatch } from "../api/watch";
 import { ErrorNotice } from "../components/button";
+import { actionsColumn, deleteColumn, nameColumn } from "../components/columns";
 import { CreateButton } from "../components/create-button";
 import { errorMessage } from "../components/dialog";
 import { asList, asText } from "../components/draft";
 import { Select } from "../components/field";
 import { formatList } from "../components/format";
-import { Table } from "../components/listing";
+import { ResourceTable } from "../components/listing";
 import type { Params } from "../components/router";
 import { DeleteButton, ResourceLink } from "../components/resource";
+import { Section } from "../components/section";
 import { t } from "../locales/tenant";
 import { DEFAULT_ROLE, People, RoleField, roleTitle } from "./account/members";
 import { useSubjects, type Person } from "./account/subjects";
 import { AddKey, Keys, NewAccount } from "./service-accounts";
 import { NewRole } from "./role";
-
-/** The delete button for a role, a role assignment or a service account. */
-const deleteButton = (view: Role | RoleAssignment | ServiceAccount) => (
-  <DeleteButton view={view} kind={view.metadata.kind}>
-    {t.revokeAccessHint}
-  </DeleteButton>
-);
 
 export function Members({ params }: { params: Params }) {
   const { tenant = "" } = params;
@@ -47,98 +42,64 @@ export function Members({ params }: { params: Params }) {
       <ErrorNotice>{problem?.message ?? (error ? errorMessage(error) : undefined)}</ErrorNotice>
       {members && <People tenant={tenant} list={members} roles={roles} />}
       {view && !members && Boolean(error) && (
-        <section>
-          <h2>{t.owners}</h2>
+        <Section title={t.owners}>
           <p>{formatList(view.spec.owners)}</p>
           <small>{t.ownersHint}</small>
-        </section>
+        </Section>
       )}
-      <section>
-        <div class="row">
-          <h2>{t.roles}</h2>
-          <span class="end">
-            <AssignRole tenant={tenant} roles={roles} workspaces={workspaces} people={people} existing={assignments} />
-          </span>
-        </div>
-        {assignments.length ? (
-          <Table
-            caption={t.roles}
-            rows={assignments}
-            keyOf={(item) => item.metadata.ref}
-            columns={[
-              { title: t.name, cell: (view) => <ResourceLink view={view}>{formatList(view.spec.subs.map(labelOf))}</ResourceLink> },
-              { title: t.role, cell: ({ spec }) => spec.roles.map(roleTitle).join(", ") },
-              {
-                title: t.scope,
-                cell: ({ spec }) => spec.scopes.map((scope) => scope.workspaces?.join(", ") || t.wholeTenant).join("; "),
-              },
-              { title: "", cell: deleteButton },
-            ]}
-          />
-        ) : (
-          !problem && <div class="empty">{current ? t.noRoleAssignments : t.loading}</div>
-        )}
-      </section>
-      <section>
-        <div class="row">
-          <h2>{t.customRoles}</h2>
-          <span class="end">
-            <NewRole tenant={tenant} />
-          </span>
-        </div>
-        {own.length ? (
-          <Table
-            caption={t.customRoles}
-            rows={own}
-            keyOf={(item) => item.metadata.ref}
-            columns={[
-              { title: t.name, cell: (view) => <ResourceLink view={view} /> },
-              { title: "", cell: deleteButton },
-            ]}
-          />
-        ) : (
-          !problem && <div class="empty">{current ? t.noCustomRoles : t.loading}</div>
-        )}
-      </section>
-      <section>
-        <div class="row">
-          <h2>{t.serviceAccounts}</h2>
-          <span class="end">
-            <NewAccount tenant={tenant} />
-          </span>
-        </div>
-        {accounts.length ? (
-          <Table
-            caption={t.serviceAccounts}
-            rows={accounts}
-            keyOf={(item) => item.metadata.ref}
-            columns={[
-              { title: t.name, cell: (view) => <ResourceLink view={view} /> },
-              {
-                title: t.subject,
-                cell: ({ metadata }) => (
-                  <code>
-                    sa:{tenant}/{metadata.name}
-                  </code>
-                ),
-                wide: true,
-              },
-              { title: t.keys, cell: (view) => <Keys view={view} /> },
-              {
-                title: "",
-                cell: (view) => (
-                  <div class="row end">
-                    <AddKey view={view} />
-                    {deleteButton(view)}
-                  </div>
-                ),
-              },
-            ]}
-          />
-        ) : (
-          !problem && <div class="empty">{current ? t.noServiceAccounts : t.loading}</div>
-        )}
-      </section>
+      <Section
+        title={t.roles}
+        action={<AssignRole tenant={tenant} roles={roles} workspaces={workspaces} people={people} existing={assignments} />}
+      >
+        <ResourceTable
+          caption={t.roles}
+          rows={assignments}
+          empty={!problem && (current ? t.noRoleAssignments : t.loading)}
+          columns={[
+            { title: t.name, cell: (view) => <ResourceLink view={view}>{formatList(view.spec.subs.map(labelOf))}</ResourceLink> },
+            { title: t.role, cell: ({ spec }) => spec.roles.map(roleTitle).join(", ") },
+            {
+              title: t.scope,
+              cell: ({ spec }) => spec.scopes.map((scope) => scope.workspaces?.join(", ") || t.wholeTenant).join("; "),
+            },
+            deleteColumn(t.revokeAccessHint),
+          ]}
+        />
+      </Section>
+      <Section title={t.customRoles} action={<NewRole tenant={tenant} />}>
+        <ResourceTable
+          caption={t.customRoles}
+          rows={own}
+          empty={!problem && (current ? t.noCustomRoles : t.loading)}
+          columns={[nameColumn(), deleteColumn(t.revokeAccessHint)]}
+        />
+      </Section>
+      <Section title={t.serviceAccounts} action={<NewAccount tenant={tenant} />}>
+        <ResourceTable
+          caption={t.serviceAccounts}
+          rows={accounts}
+          empty={!problem && (current ? t.noServiceAccounts : t.loading)}
+          columns={[
+            nameColumn(),
+            {
+              title: t.subject,
+              cell: ({ metadata }) => (
+                <code>
+                  sa:{tenant}/{metadata.name}
+                </code>
+              ),
+              wide: true,
+            },
+            { title: t.keys, cell: (view) => <Keys view={view} /> },
+            actionsColumn<ServiceAccount>((view) => (
+              <div class="row end">
+                <AddKey view={view} />
+                <DeleteButton view={view} hint={t.revokeAccessHint} />
+              </div>
+            )),
+          ]}
+        />
+      </Section>
     </>
   );
 }

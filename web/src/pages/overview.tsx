@@ -9,15 +9,17 @@ import type { Instance, Resource, Status, Tenant, Workspace } from "../api/resou
 import { useTick } from "../api/tick";
 import { useWatch } from "../api/watch";
 import { Link, ErrorNotice } from "../components/button";
+import { actionsColumn } from "../components/columns";
 import { command } from "../components/commands";
 import { CreateButton } from "../components/create-button";
 import { NameField } from "../components/field";
 import { lastWorkspace } from "../components/frame";
 import { number } from "../components/format";
-import { Table } from "../components/listing";
+import { ResourceTable } from "../components/listing";
 import { Meter } from "../components/meter";
 import { ResourceLink } from "../components/resource";
 import { navigate, type Params } from "../components/router";
+import { Section } from "../components/section";
 import { Explanation, State, needsAttention } from "../components/state";
 import { t } from "../locales";
 import { kindLabel } from "../locales/kinds";
@@ -78,20 +80,13 @@ export function Overview({ params }: { params: Params }) {
         <p class="note">{t.unmonitoredWorkspaces(number(workspaces.length - monitored.length))}</p>
       )}
       <QuotaUsage tenant={tenant} changed={found.length} />
-      <section>
-        <div class="row">
-          <h2>{t.workspaces}</h2>
-          <span class="end">
-            <NewWorkspace tenant={tenant} />
-          </span>
-        </div>
+      <Section title={t.workspaces} action={<NewWorkspace tenant={tenant} />}>
         {problem ? null : !current ? (
           <p class="waiting">{t.loading}</p>
         ) : workspaces.length ? (
-          <Table
+          <ResourceTable
             caption={t.workspaces}
             rows={workspaces}
-            keyOf={(item) => item.metadata.ref}
             columns={[
               {
                 title: t.name,
@@ -108,15 +103,12 @@ export function Overview({ params }: { params: Params }) {
               },
               { title: t.resources, cell: ({ status }) => number(status?.resourceCount ?? 0), number: true, wide: true },
               { title: t.state, cell: (view) => <State view={view} />, wide: true },
-              {
-                title: "",
-                cell: (view) => (
-                  <div class="row end">
-                    <ResourceLink view={view}>{t.manifest}</ResourceLink>
-                    <RemoveWorkspace view={view} />
-                  </div>
-                ),
-              },
+              actionsColumn<Workspace>((view) => (
+                <div class="row end">
+                  <ResourceLink view={view}>{t.manifest}</ResourceLink>
+                  <RemoveWorkspace view={view} />
+                </div>
+              )),
             ]}
           />
         ) : (
@@ -129,7 +121,7 @@ export function Overview({ params }: { params: Params }) {
             </p>
           </div>
         )}
-      </section>
+      </Section>
     </>
   );
 }

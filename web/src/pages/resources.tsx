@@ -6,11 +6,10 @@ import { listFirstOrEmpty } from "../api/call";
 import { createPermission } from "../api/dry-run";
 import { collection } from "../api/path";
 import type { Network, Resource, Status } from "../api/resource";
+import { createdColumn, nameColumn } from "../components/columns";
 import { DialogButton } from "../components/dialog";
 import { Select, NameField } from "../components/field";
-import { ago } from "../components/format";
 import { Listing, type Column } from "../components/listing";
-import { ResourceLink } from "../components/resource";
 import { navigate, setQuery, useUrl, type Params } from "../components/router";
 import { State } from "../components/state";
 import { t } from "../locales";
@@ -20,9 +19,9 @@ type Any = Resource<unknown, Status>;
 type Option = readonly [collection: string, label: string];
 
 const columns: () => Column<Any>[] = () => [
-  { title: t.name, cell: (view) => <ResourceLink view={view} /> },
+  nameColumn(),
   { title: t.state, cell: (view) => (view.status ? <State view={view} /> : "–") },
-  { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
+  createdColumn(),
 ];
 
 const isSku = (kind: Kind) => KINDS[kind].collection === "skus";
@@ -77,7 +76,7 @@ export function Resources({ params }: { params: Params }) {
           options={kinds}
         />
       </div>
-      <Listing<Any> key={chosen} collection={chosen} caption={title} columns={columns()} empty={<p>{t.noResources}</p>}>
+      <Listing<Any> key={chosen} collection={chosen} caption={title} columns={columns()} empty={t.noResources}>
         <CreateFromYaml inside={chosen} kind={title} />
       </Listing>
     </>

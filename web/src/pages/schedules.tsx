@@ -4,12 +4,13 @@ import { useState } from "preact/hooks";
 import { collection, nameOf } from "../api/path";
 import type { BackupSchedule, BackupScheduleSpec } from "../api/resource";
 import { NameChoices } from "../components/choices";
+import { deleteColumn, nameColumn } from "../components/columns";
 import { CreateButton } from "../components/create-button";
 import { asList, asTarget, asText } from "../components/draft";
 import { Select, NameField, TextField } from "../components/field";
 import { dateTime, duration, formatList, number } from "../components/format";
 import { Listing, type Column } from "../components/listing";
-import { DeleteButton, ResourceLink } from "../components/resource";
+import { Heading } from "../components/section";
 import { t } from "../locales/tenant";
 import { Bucket, Quiesce, optionsOf } from "./backup-options";
 
@@ -45,7 +46,7 @@ function ReleasedBackups({ status: { releasedBackups, gracePeriodEndsAt } }: Pic
 }
 
 const columns: () => Column<BackupSchedule>[] = () => [
-  { title: t.name, cell: (view) => <ResourceLink view={view} /> },
+  nameColumn(),
   { title: t.interval, cell: ({ spec }) => timingOf(spec) },
   { title: t.nextRun, cell: ({ status: { nextRunAt: at } }) => (at ? <time dateTime={at}>{dateTime(at)}</time> : "–") },
   {
@@ -58,31 +59,19 @@ const columns: () => Column<BackupSchedule>[] = () => [
     ),
   },
   { title: t.source, cell: ({ spec }) => sourcesOf(spec), wide: true },
-  {
-    title: "",
-    cell: (view) => (
-      <DeleteButton view={view} kind="backup-schedule">
-        {t.deleteScheduleHint}
-      </DeleteButton>
-    ),
-  },
+  deleteColumn(t.deleteScheduleHint),
 ];
 
 export function Schedules({ scope }: { scope: Scope }) {
   return (
     <>
-      <div class="row">
-        <h2>{t.schedules}</h2>
-        <span class="end">
-          <NewSchedule scope={scope} />
-        </span>
-      </div>
+      <Heading title={t.schedules} action={<NewSchedule scope={scope} />} />
       <Listing<BackupSchedule>
         collection={collection("backup-schedules", scope)}
         caption={t.schedules}
         columns={columns()}
         short
-        empty={<p>{t.noSchedules}</p>}
+        empty={t.noSchedules}
       />
     </>
   );

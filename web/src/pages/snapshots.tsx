@@ -4,6 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import { post, get } from "../api/call";
 import { apiPath, collection, nameOf } from "../api/path";
 import type { Instance, Snapshot, Volume } from "../api/resource";
+import { actionsColumn, nameColumn, stateColumn } from "../components/columns";
 import { DialogButton, errorMessage } from "../components/dialog";
 import { ErrorNotice } from "../components/button";
 import { command } from "../components/commands";
@@ -14,8 +15,7 @@ import { ago, gigabytes } from "../components/format";
 import { ListFrame } from "../components/list-frame";
 import type { Column } from "../components/listing";
 import type { Params } from "../components/router";
-import { State } from "../components/state";
-import { DeleteButton, ResourceLink } from "../components/resource";
+import { DeleteButton } from "../components/resource";
 import { t } from "../locales/tenant";
 import { Quiesce, optionsOf } from "./backup-options";
 import { RemainingQuota } from "./quota";
@@ -24,21 +24,18 @@ import { StorageClass } from "./storage-class";
 export function Snapshots({ params }: { params: Params }) {
   const { tenant = "", workspace } = params;
   const columns: Column<Snapshot>[] = [
-    { title: t.name, cell: (view) => <ResourceLink view={view} /> },
-    { title: t.state, cell: (view) => <State view={view} /> },
+    nameColumn(),
+    stateColumn(),
     { title: t.source, cell: ({ spec }) => nameOf((spec.instanceRef ?? spec.blockStorageRef)?.resource ?? "") },
     { title: t.size, cell: ({ status }) => gigabytes(status?.sizeGB ?? 0), number: true, wide: true },
     { title: t.takenAt, cell: ({ status }) => ago(status?.takenAt), wide: true },
-    {
-      title: "",
-      cell: (view) => (
-        <div class="row end">
-          <Restore view={view} />
-          <Copy view={view} />
-          <Delete view={view} />
-        </div>
-      ),
-    },
+    actionsColumn((view) => (
+      <div class="row end">
+        <Restore view={view} />
+        <Copy view={view} />
+        <DeleteButton view={view} hint={t.deleteSnapshotHint} />
+      </div>
+    )),
   ];
   return <ListFrame kind="snapshot" scope={{ tenant, workspace }} intro={t.snapshotsIntro} columns={columns} empty={t.noSnapshots} />;
 }
@@ -164,13 +161,5 @@ function Copy({ view }: { view: Snapshot }) {
       <RemainingQuota tenant={tenant} wanted={{ volumes: 1, storageGB: body.spec.sizeGB }} />
       <ErrorNotice>{problem}</ErrorNotice>
     </CreateButton>
-  );
-}
-
-function Delete({ view }: { view: Snapshot }) {
-  return (
-    <DeleteButton view={view} kind="snapshot">
-      {t.deleteSnapshotHint}
-    </DeleteButton>
   );
 }

@@ -4,29 +4,21 @@ import { useState } from "preact/hooks";
 import { collection } from "../api/path";
 import type { SshKey } from "../api/resource";
 import { ErrorNotice } from "../components/button";
+import { createdColumn, deleteColumn, nameColumn } from "../components/columns";
 import { CreateButton } from "../components/create-button";
 import { asText } from "../components/draft";
 import { NameField, TextArea } from "../components/field";
-import { ago } from "../components/format";
 import { ListFrame } from "../components/list-frame";
 import type { Column } from "../components/listing";
-import { DeleteButton, ResourceLink } from "../components/resource";
 import type { Params } from "../components/router";
 import { t } from "../locales/tenant";
 import { privateKeyError } from "./instances/keys";
 
 const columns: () => Column<SshKey>[] = () => [
-  { title: t.name, cell: (view) => <ResourceLink view={view} /> },
+  nameColumn(),
   { title: t.fingerprint, cell: ({ status }) => <code>{status.fingerprint}</code> },
-  { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
-  {
-    title: "",
-    cell: (view) => (
-      <DeleteButton view={view} kind="ssh-key">
-        {t.deleteSshKeyHint}
-      </DeleteButton>
-    ),
-  },
+  createdColumn(),
+  deleteColumn(t.deleteSshKeyHint),
 ];
 
 export function SshKeys({ params: { tenant = "" } }: { params: Params }) {

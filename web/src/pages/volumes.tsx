@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { bodyOf, change } from "../api/change";
 import { apiPath, collection, nameOf, resolve } from "../api/path";
 import type { Instance, Volume } from "../api/resource";
+import { actionsColumn, nameColumn, stateColumn } from "../components/columns";
 import { DialogButton } from "../components/dialog";
 import { command } from "../components/commands";
 import { asTarget, asText } from "../components/draft";
@@ -14,8 +15,7 @@ import type { Column } from "../components/listing";
 import { RowActions } from "../components/managed";
 import { ResourcePicker } from "../components/resource-picker";
 import type { Params } from "../components/router";
-import { State } from "../components/state";
-import { DeleteButton, ResourceLink } from "../components/resource";
+import { DeleteButton } from "../components/resource";
 import { t } from "../locales/tenant";
 import { useNewVolume } from "./attach";
 import { TakeBackup, RelativeTime } from "./backups";
@@ -27,8 +27,8 @@ import { StorageClass, VolumeCost, speed } from "./storage-class";
 export function Volumes({ params }: { params: Params }) {
   const { tenant = "", workspace = "" } = params;
   const columns: Column<Volume>[] = [
-    { title: t.name, cell: (view) => <ResourceLink view={view} /> },
-    { title: t.state, cell: (view) => <State view={view} /> },
+    nameColumn(),
+    stateColumn(),
     { title: t.size, cell: ({ status, spec }) => gigabytes(status?.sizeGB ?? spec.sizeGB), number: true },
     { title: t.attachedTo, cell: ({ status }) => <AttachedInstance reference={status?.attachedTo?.resource} /> },
     { title: t.serial, cell: ({ status }) => <code>{status?.serial}</code>, wide: true },
@@ -42,18 +42,15 @@ export function Volumes({ params }: { params: Params }) {
       ),
       wide: true,
     },
-    {
-      title: "",
-      cell: (view) => (
-        <RowActions view={view}>
-          <Extend view={view} />
-          <TakeSnapshot of={view} />
-          <TakeBackup scope={{ tenant, workspace }} of={view} />
-          <ProtectionButton view={view} />
-          <Delete view={view} />
-        </RowActions>
-      ),
-    },
+    actionsColumn((view) => (
+      <RowActions view={view}>
+        <Extend view={view} />
+        <TakeSnapshot of={view} />
+        <TakeBackup scope={{ tenant, workspace }} of={view} />
+        <ProtectionButton view={view} />
+        <Delete view={view} />
+      </RowActions>
+    )),
   ];
   return (
     <ListFrame kind="block-storage" scope={{ tenant, workspace }} columns={columns} empty={t.noVolumes}>
@@ -169,9 +166,5 @@ function Delete({ view }: { view: Volume }) {
   const { name, tenant = "", workspace } = view.metadata;
   const user = resolve(view.status?.attachedTo, { tenant, workspace });
   const blocked = user && t.volumeAttached(nameOf(user));
-  return (
-    <DeleteButton view={view} kind="volume" blocked={blocked} typed={name}>
-      {t.deleteVolumeHint}
-    </DeleteButton>
-  );
+  return <DeleteButton view={view} kind="volume" blocked={blocked} typed={name} hint={t.deleteVolumeHint} />;
 }

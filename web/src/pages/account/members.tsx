@@ -12,6 +12,7 @@ import { Checkbox, Select, TextField } from "../../components/field";
 import { dateTime } from "../../components/format";
 import { useSession } from "../../components/frame";
 import { Table } from "../../components/listing";
+import { Section } from "../../components/section";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/tenant";
 import { showInvitationLink } from "./secrets";
@@ -101,13 +102,7 @@ export function People({ tenant, list, roles }: { tenant: string; list: TenantMe
   const { subject } = useSession();
   const blocked = !list.items.some((member) => member.owner && member.subject === subject) && t.ownersOnly;
   return (
-    <section>
-      <div class="row">
-        <h2>{t.people}</h2>
-        <span class="end">
-          <InviteMember {...{ tenant, blocked, roles }} left={list.invitationsLeft} />
-        </span>
-      </div>
+    <Section title={t.people} action={<InviteMember {...{ tenant, blocked, roles }} left={list.invitationsLeft} />}>
       <Table<TenantMember>
         caption={t.people}
         // The tenant's service accounts have their own section.
@@ -129,6 +124,6 @@ export function People({ tenant, list, roles }: { tenant: string; list: TenantMe
         ]}
       />
       <small>{t.ownersHint}</small>
-    </section>
+    </Section>
   );
 }

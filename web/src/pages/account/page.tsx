@@ -12,6 +12,7 @@ import { DialogButton, errorMessage } from "../../components/dialog";
 import { dateTime } from "../../components/format";
 import { useSession } from "../../components/frame";
 import { Table } from "../../components/listing";
+import { Section } from "../../components/section";
 import { t } from "../../locales/account";
 import { PasskeyName, ceremony, confirmAs } from "./parts";
 import { showRecoveryCodes } from "./secrets";
@@ -27,13 +28,12 @@ export function Account() {
       </p>
       {userOf(subject) ? <Credentials key={subject} subject={subject} /> : <p>{t.noOwnAccount}</p>}
       <Sessions />
-      <section>
-        <h2>{t.cliAndTerraform}</h2>
+      <Section title={t.cliAndTerraform}>
         <p>{t.cliHint}</p>
         <p>
           <code>{LOGIN_COMMAND}</code> <CopyButton text={LOGIN_COMMAND} />
         </p>
-      </section>
+      </Section>
     </>
   );
 }
@@ -63,6 +63,18 @@ function Credentials({ subject }: { subject: string }) {
       <small>{t.confirmWithPasskey}</small>
     </DialogButton>
   );
+  const add = (
+    <DialogButton
+      label={t.addPasskey}
+      title={t.addPasskey}
+      confirm={t.createPasskey}
+      onOpen={() => setName("")}
+      task={async () => ceremony({ purpose: "add-passkey", confirmation: await confirmAs(subject) }, name)}
+    >
+      <p>{t.addPasskeyHint}</p>
+      <PasskeyName value={name} onValue={setName} />
+    </DialogButton>
+  );
   return (
     <>
       {restoredAt && <p class="notice busy">{t.wasRestored(dateTime(restoredAt))}</p>}
@@ -72,22 +84,7 @@ function Credentials({ subject }: { subject: string }) {
         </p>
       ))}
       {recoveredAt && <p class="notice busy">{t.wasRecovered(dateTime(recoveredAt))}</p>}
-      <section>
-        <div class="row">
-          <h2>{t.passkeys}</h2>
-          <span class="end">
-            <DialogButton
-              label={t.addPasskey}
-              title={t.addPasskey}
-              confirm={t.createPasskey}
-              onOpen={() => setName("")}
-              task={async () => ceremony({ purpose: "add-passkey", confirmation: await confirmAs(subject) }, name)}
-            >
-              <p>{t.addPasskeyHint}</p>
-              <PasskeyName value={name} onValue={setName} />
-            </DialogButton>
-          </span>
-        </div>
+      <Section title={t.passkeys} action={add}>
         <Table<PasskeyInfo>
           caption={t.passkeys}
           rows={passkeys}
@@ -98,9 +95,8 @@ function Credentials({ subject }: { subject: string }) {
             { title: "", cell: remove },
           ]}
         />
-      </section>
-      <section>
-        <h2>{t.recoveryCodes}</h2>
+      </Section>
+      <Section title={t.recoveryCodes}>
         <div class="row">
           {t.codesLeft(recoveryCodes)}
           <DialogButton label={t.replaceCodes} title={t.replaceCodes} confirm={t.replaceCodes} task={replaceCodes}>
@@ -108,7 +104,7 @@ function Credentials({ subject }: { subject: string }) {
             <small>{t.confirmWithPasskey}</small>
           </DialogButton>
         </div>
-      </section>
+      </Section>
     </>
   );
 }

@@ -7,6 +7,7 @@ import { ErrorNotice } from "../../components/button";
 import { DialogButton, errorMessage } from "../../components/dialog";
 import { dateTime } from "../../components/format";
 import { Table } from "../../components/listing";
+import { Section } from "../../components/section";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/account";
 
@@ -31,23 +32,20 @@ function EndSession({ id, device, createdAt }: SessionInfo) {
 
 export function Sessions() {
   const { now, error } = usePolled<SessionList>(SESSIONS, 5000);
+  const endOthers = (
+    <DialogButton
+      label={t.endOtherSessions}
+      danger
+      blocked={now?.items.every(({ current }) => current) && t.noOtherSessions}
+      title={t.endOtherSessions}
+      confirm={t.endOtherSessions}
+      task={() => call({ method: "DELETE", path: SESSIONS })}
+    >
+      <p>{t.endOtherSessionsHint}</p>
+    </DialogButton>
+  );
   return (
-    <section>
-      <div class="row">
-        <h2>{t.sessions}</h2>
-        <span class="end">
-          <DialogButton
-            label={t.endOtherSessions}
-            danger
-            blocked={now?.items.every(({ current }) => current) && t.noOtherSessions}
-            title={t.endOtherSessions}
-            confirm={t.endOtherSessions}
-            task={() => call({ method: "DELETE", path: SESSIONS })}
-          >
-            <p>{t.endOtherSessionsHint}</p>
-          </DialogButton>
-        </span>
-      </div>
+    <Section title={t.sessions} action={endOthers}>
       {error ? <ErrorNotice>{errorMessage(error)}</ErrorNotice> : !now && <p class="waiting">{t.loading}</p>}
       {now && (
         <Table<SessionInfo>
@@ -64,6 +62,6 @@ export function Sessions() {
           ]}
         />
       )}
-    </section>
+    </Section>
   );
 }

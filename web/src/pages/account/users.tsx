@@ -101,9 +101,7 @@ export function Users() {
         >
           <p>{reset ? t.resetHint : t.newLinkHint}</p>
         </DialogButton>
-        <DeleteButton view={user} kind="user" typed={name}>
-          {t.deleteUserHint}
-        </DeleteButton>
+        <DeleteButton view={user} typed={name} hint={t.deleteUserHint} />
       </div>
     );
   };

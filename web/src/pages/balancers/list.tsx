@@ -1,9 +1,10 @@
 // The load balancers of a workspace.
 
 import type { NetworkLoadBalancer } from "../../api/resource";
+import { pageColumn } from "../../components/columns";
 import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
-import { PageLink, listUrl } from "../../components/page-link";
+import { listUrl } from "../../components/page-link";
 import { navigate, type Params } from "../../components/router";
 import { Badge, State } from "../../components/state";
 import { t } from "../../locales/balancers";
@@ -14,7 +15,7 @@ import { describePort } from "./ports";
 export function Balancers({ params: { tenant = "", workspace } }: { params: Params }) {
   const scope = { tenant, workspace };
   const columns: Column<NetworkLoadBalancer>[] = [
-    { title: t.name, cell: ({ metadata }) => <PageLink to={metadata.ref} /> },
+    pageColumn(),
     {
       title: t.state,
       cell: (view) => (

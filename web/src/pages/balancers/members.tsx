@@ -64,20 +64,17 @@ export function Members({ view, scope }: { view: NetworkLoadBalancer; scope: Sco
           <AddMember view={view} scope={scope} />
         </span>
       </div>
-      {members.length ? (
-        <Table
-          caption={t.members}
-          rows={shown}
-          keyOf={([{ nicRef }]) => nicRef.resource}
-          columns={[
-            { title: t.member, cell: (member) => <MemberName member={member} scope={scope} /> },
-            { title: t.state, cell: (member) => <States view={view} member={member} /> },
-            { title: "", cell: (member) => <Drain view={view} member={member} /> },
-          ]}
-        />
-      ) : (
-        <div class="empty">{t.noMembers}</div>
-      )}
+      <Table
+        caption={t.members}
+        rows={shown}
+        keyOf={([{ nicRef }]) => nicRef.resource}
+        empty={t.noMembers}
+        columns={[
+          { title: t.member, cell: (member) => <MemberName member={member} scope={scope} /> },
+          { title: t.state, cell: (member) => <States view={view} member={member} /> },
+          { title: "", cell: (member) => <Drain view={view} member={member} /> },
+        ]}
+      />
       {shown.length < members.length && (
         <div class="row">
           <button type="button" onClick={() => setShowsAll(true)}>

@@ -4,9 +4,11 @@ import { useState } from "preact/hooks";
 import { collection, nameOf, type Scope } from "../../api/path";
 import type { ConfigureBalancer, Frontend, FrontendTarget, HttpRoute, NetworkLoadBalancer } from "../../api/resource";
 import { NameChoices } from "../../components/choices";
+import { actionsColumn } from "../../components/columns";
 import { TextField } from "../../components/field";
 import { asLines, parseLabels } from "../../components/label-lines";
 import { Table } from "../../components/listing";
+import { Section } from "../../components/section";
 import { t } from "../../locales/balancers";
 import { AdmitField } from "./admission";
 import { ConfigureButton } from "./configure";
@@ -93,40 +95,28 @@ export function Routes({ view, scope }: Props) {
   const differsByPort = (route: RouteRow) => routes.some((other) => other !== route && other.name === route.name);
   const members = ({ target }: RouteRow) => [...listedMembers(view, target), ...asLines(target.memberLabels ?? {})];
   return (
-    <section>
-      <div class="row">
-        <h2>{t.routes}</h2>
-        <span class="end">
-          <AddRoute view={view} scope={scope} />
-        </span>
-      </div>
-      {routes.length ? (
-        <Table
-          caption={t.routes}
-          rows={routes}
-          keyOf={({ key }) => key}
-          columns={[
-            { title: t.route, cell: ({ name }) => <span class="route-name">{name}</span> },
-            { title: t.ports, cell: ({ frontends }) => frontends.map(describePort).join(", ") },
-            { title: t.members, cell: (route) => members(route).join(", ") || "–" },
-            { title: t.targetPort, cell: ({ target }) => target.port },
-            { title: t.portOptions, cell: ({ target }) => describeMemberSettings(target).join(" · ") || "–" },
-            { title: t.healthCheck, cell: ({ target }) => describeCheck({ port: target.port, target }) },
-            {
-              title: "",
-              cell: (route) => (
-                <span class="row">
-                  <EditRoute view={view} scope={scope} route={route} differsByPort={differsByPort(route)} />
-                  <RemoveRoute view={view} name={route.name} />
-                </span>
-              ),
-            },
-          ]}
-        />
-      ) : (
-        <div class="empty">{t.noRoutes}</div>
-      )}
-    </section>
+    <Section title={t.routes} action={<AddRoute view={view} scope={scope} />}>
+      <Table
+        caption={t.routes}
+        rows={routes}
+        keyOf={({ key }) => key}
+        empty={t.noRoutes}
+        columns={[
+          { title: t.route, cell: ({ name }) => <span class="route-name">{name}</span> },
+          { title: t.ports, cell: ({ frontends }) => frontends.map(describePort).join(", ") },
+          { title: t.members, cell: (route) => members(route).join(", ") || "–" },
+          { title: t.targetPort, cell: ({ target }) => target.port },
+          { title: t.portOptions, cell: ({ target }) => describeMemberSettings(target).join(" · ") || "–" },
+          { title: t.healthCheck, cell: ({ target }) => describeCheck({ port: target.port, target }) },
+          actionsColumn<RouteRow>((route) => (
+            <span class="row">
+              <EditRoute view={view} scope={scope} route={route} differsByPort={differsByPort(route)} />
+              <RemoveRoute view={view} name={route.name} />
+            </span>
+          )),
+        ]}
+      />
+    </Section>
   );
 }
 

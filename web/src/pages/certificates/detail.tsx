@@ -25,9 +25,13 @@ function Content({ view, scope }: DetailProps<Certificate>) {
     <>
       <RetryOrder view={view} />
       {spec.domains ? <EditDomains view={view} /> : <UploadCertificate scope={scope} view={view} />}
-      <DeleteButton view={view} kind="certificate" isProminent blocked={inUse} onDone={() => navigate(listUrl("certificate", scope))}>
-        {t.deleteCertificateHint}
-      </DeleteButton>
+      <DeleteButton
+        view={view}
+        isProminent
+        blocked={inUse}
+        onDone={() => navigate(listUrl("certificate", scope))}
+        hint={t.deleteCertificateHint}
+      />
     </>
   );
   return (

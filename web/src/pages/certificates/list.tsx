@@ -1,12 +1,13 @@
 // The certificates of a workspace.
 
 import type { Certificate } from "../../api/resource";
+import { pageColumn } from "../../components/columns";
 import { ago } from "../../components/format";
 import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
 import type { Params } from "../../components/router";
 import { t } from "../../locales/balancers";
-import { CertificateState, UsedBy, certificateUrl, describeType } from "./parts";
+import { CertificateState, UsedBy, describeType } from "./parts";
 import { RequestCertificate } from "./request";
 import { UploadCertificate } from "./upload";
 
@@ -21,7 +22,7 @@ function summariseDomains({ spec, status }: Certificate): string {
 export function Certificates({ params: { tenant = "", workspace } }: { params: Params }) {
   const scope = { tenant, workspace };
   const columns: Column<Certificate>[] = [
-    { title: t.name, cell: ({ metadata }) => <a href={certificateUrl(scope, metadata.name)}>{metadata.name}</a> },
+    pageColumn(),
     { title: t.state, cell: (view) => <CertificateState view={view} /> },
     { title: t.kind, cell: describeType, wide: true },
     { title: t.domains, cell: summariseDomains },

@@ -7,6 +7,7 @@ import { Button, ErrorNotice } from "../../components/button";
 import { useTask } from "../../components/dialog";
 import { TextArea, TextField } from "../../components/field";
 import { number } from "../../components/format";
+import { Section } from "../../components/section";
 import { t } from "../../locales/endpoints";
 import { useConversation, type Turn } from "./conversation";
 import { instanceOf } from "./gateway";
@@ -24,8 +25,7 @@ export function Chat({ view, keyring }: { view: ModelEndpoint; keyring: Keyring 
   const hasPrompted = useRef(false);
   hasPrompted.current ||= !key;
   return (
-    <section>
-      <h2>{t.tryModel}</h2>
+    <Section title={t.tryModel}>
       <div class="panel">
         {conversation.turns.length > 0 && <Transcript model={view.metadata.name} conversation={conversation} />}
         <ErrorNotice>{conversation.problem}</ErrorNotice>
@@ -36,7 +36,7 @@ export function Chat({ view, keyring }: { view: ModelEndpoint; keyring: Keyring 
         )}
         <small>{t.chatPrivacy}</small>
       </div>
-    </section>
+    </Section>
   );
 }
 

@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import type { ModelEndpoint } from "../../api/resource";
 import { Button } from "../../components/button";
 import { CopyButton, command, scopeFlags } from "../../components/commands";
+import { Section } from "../../components/section";
 import { t } from "../../locales/endpoints";
 
 type Task = keyof typeof t.tasks;
@@ -67,8 +68,7 @@ export function ClientSettings({ view: { metadata, spec, status } }: { view: Mod
   const address = status.publicAddress ?? status.address;
   const connect = command("rempart", "endpoint", "connect", metadata.name, ...scopeFlags(metadata));
   return (
-    <section>
-      <h2>{t.clientSettings}</h2>
+    <Section title={t.clientSettings}>
       <div class="panel">
         <div class="row">
           {all.map(([title], at) => (
@@ -96,6 +96,6 @@ export function ClientSettings({ view: { metadata, spec, status } }: { view: Mod
           </div>
         )}
       </div>
-    </section>
+    </Section>
   );
 }

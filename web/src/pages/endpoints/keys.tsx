@@ -9,6 +9,7 @@ import { CopyButton, command, scopeFlags } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
 import { TextField } from "../../components/field";
 import { Table } from "../../components/listing";
+import { Heading } from "../../components/section";
 import { t } from "../../locales/endpoints";
 import { exampleRecord, generateSecret, knownKeys, recordOf, rememberKey, type KnownKey } from "./secrets";
 import { useTokenCounts } from "./tokens";
@@ -74,12 +75,7 @@ function NewKey({ apiKey: { name, secret }, onSaved }: { apiKey: KnownKey; onSav
 export function ApiKeys({ view, keyring }: { view: ModelEndpoint; keyring: Keyring }) {
   return (
     <section class="api-keys">
-      <div class="row">
-        <h2>{t.apiKeys}</h2>
-        <span class="end">
-          <AddKey view={view} keyring={keyring} />
-        </span>
-      </div>
+      <Heading title={t.apiKeys} action={<AddKey view={view} keyring={keyring} />} />
       {view.spec.apiKeys?.length ? <KeyTable view={view} /> : <div class="empty">{t.noApiKeys}</div>}
     </section>
   );

@@ -6,15 +6,14 @@ import { collection, metadataOf, nameOf, type Scope } from "../../api/path";
 import type { ApiKey, Model, ModelEndpoint, Plan } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { NameSelect } from "../../components/choices";
+import { createdColumn, pageColumn, stateColumn } from "../../components/columns";
 import { command, scopeFlags } from "../../components/commands";
 import { NameField } from "../../components/field";
-import { ago } from "../../components/format";
 import { useSession } from "../../components/frame";
 import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
 import { pageUrl } from "../../components/page-link";
 import { navigate, type Params } from "../../components/router";
-import { State } from "../../components/state";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/endpoints";
 import { flag } from "../instances/launch";
@@ -25,12 +24,12 @@ import { exampleRecord, generateSecret, recordOf, rememberKey } from "./secrets"
 const FIRST_KEY = "default";
 
 const columns = (): Column<ModelEndpoint>[] => [
-  { title: t.name, cell: ({ metadata }) => <a href={pageUrl(metadata.ref)}>{metadata.name}</a> },
-  { title: t.state, cell: (view) => <State view={view} /> },
+  pageColumn(),
+  stateColumn(),
   { title: t.model, cell: ({ spec }) => nameOf(spec.modelRef.resource) },
   { title: t.baseUrl, cell: ({ status }) => <code>{status.url}</code>, wide: true },
   { title: t.access, cell: ({ spec }) => (spec.publicIp ? t.publicAccess : t.internalAccess), wide: true },
-  { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
+  createdColumn(),
 ];
 
 export function Endpoints({ params: { tenant = "", workspace } }: { params: Params }) {

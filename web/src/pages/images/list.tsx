@@ -2,11 +2,11 @@
 
 import { collection } from "../../api/path";
 import type { Image } from "../../api/resource";
+import { nameColumn, stateColumn } from "../../components/columns";
 import { ago, mebibytes } from "../../components/format";
 import { Listing, type Column } from "../../components/listing";
-import { DeleteButton, ResourceLink } from "../../components/resource";
+import { DeleteButton } from "../../components/resource";
 import type { Params } from "../../components/router";
-import { State } from "../../components/state";
 import { t } from "../../locales/images";
 import { kindTitle } from "../../locales/kinds";
 import { osOf } from "./card";
@@ -14,8 +14,8 @@ import { Pull, Refresh } from "./pull";
 import { Upload } from "./upload";
 
 const columns = (): Column<Image>[] => [
-  { title: t.name, cell: (view) => <ResourceLink view={view} /> },
-  { title: t.state, cell: (view) => <State view={view} /> },
+  nameColumn(),
+  stateColumn(),
   { title: t.system, cell: (view) => [osOf(view), view.spec.cpuArchitecture].filter(Boolean).join(" · "), wide: true },
   { title: t.size, cell: ({ status }) => (status.state === "active" ? mebibytes(status.sizeMB) : ""), number: true },
   { title: t.updated, cell: ({ metadata, status }) => ago(status.download ? status.download.updatedAt : metadata.createdAt), wide: true },
@@ -27,9 +27,7 @@ const ACTIONS: Column<Image> = {
   cell: (view) => (
     <>
       {view.spec.source && view.status.download?.state !== "running" && <Refresh view={view} />}{" "}
-      <DeleteButton view={view} kind="image">
-        {t.deleteImageHint}
-      </DeleteButton>
+      <DeleteButton view={view} hint={t.deleteImageHint} />
     </>
   ),
 };
@@ -41,7 +39,7 @@ export function OwnImages({ tenant, caption }: { tenant: string; caption: string
       collection={collection("images", { tenant })}
       caption={caption}
       columns={[...columns(), ACTIONS]}
-      empty={<p>{t.noOwnImages}</p>}
+      empty={t.noOwnImages}
     >
       <Upload tenant={tenant} />
       <Pull tenant={tenant} />
@@ -61,7 +59,7 @@ export function Images({ params }: { params: Params }) {
         caption={t.sharedImages}
         columns={columns()}
         short
-        empty={<p>{t.noSharedImages}</p>}
+        empty={t.noSharedImages}
       />
     </>
   );

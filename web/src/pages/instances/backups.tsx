@@ -3,9 +3,9 @@
 import { apiPath, collection, nameOf } from "../../api/path";
 import { usePolled } from "../../api/poll";
 import type { Backup, Instance, Page } from "../../api/resource";
+import { stateColumn } from "../../components/columns";
 import { gigabytes } from "../../components/format";
-import { Table } from "../../components/listing";
-import { State } from "../../components/state";
+import { ResourceTable } from "../../components/listing";
 import { kindTitle } from "../../locales/kinds";
 import { t } from "../../locales/tenant";
 import { RelativeTime, TakeBackup } from "../backups";
@@ -37,13 +37,12 @@ export function InstanceBackups({ view }: { view: Instance }) {
       </div>
       {page?.metadata.skipToken && <p class="note">{t.moreBackups}</p>}
       {own.length > 0 ? (
-        <Table<Backup>
+        <ResourceTable<Backup>
           caption={kindTitle("backup")}
           rows={own.slice(0, SHOWN)}
-          keyOf={({ metadata }) => metadata.ref}
           columns={[
             { title: t.name, cell: ({ metadata }) => <a href={`${all}?search=${metadata.name}`}>{metadata.name}</a> },
-            { title: t.state, cell: (backup) => <State view={backup} /> },
+            stateColumn(),
             { title: t.date, cell: ({ status }) => <RelativeTime at={status?.takenAt} /> },
             { title: t.verified, cell: ({ status }) => <RelativeTime at={status?.verifiedAt} />, wide: true },
             { title: t.size, cell: ({ status }) => gigabytes(status?.sizeGB ?? 0), number: true, wide: true },

@@ -13,6 +13,7 @@ import { DraftViews, useDraft } from "../../components/draft";
 import { Checkbox, Select, TextArea, NameField, TextField } from "../../components/field";
 import { ResourcePicker } from "../../components/resource-picker";
 import { navigate, type Params } from "../../components/router";
+import { Section } from "../../components/section";
 import { t } from "../../locales/tenant";
 import { Cost, priceOf, sum } from "../price";
 import { QuotaNote, exceededQuota } from "../quota";
@@ -158,8 +159,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
       <div class="choose" inert={Boolean(progress)}>
         <NameField label={t.name} value={name} onValue={setName} placeholder="web-1" hint={t.instanceNameHint} />
         <DraftViews draft={draft}>
-          <section>
-            <h2>{t.operatingSystem}</h2>
+          <Section title={t.operatingSystem}>
             {source === "image" && (
               <ImageCards
                 images={catalogue.images}
@@ -189,9 +189,8 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
                 />
               )}
             </div>
-          </section>
-          <section>
-            <h2>{t.sizeAndDisk}</h2>
+          </Section>
+          <Section title={t.sizeAndDisk}>
             <Sizes skus={catalogue.skus} usage={catalogue.usage} {...bind("sku")} />
             {source !== "bootVolume" && (
               <div class="columns">
@@ -214,9 +213,8 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
                 />
               </div>
             )}
-          </section>
-          <section>
-            <h2>{t.login}</h2>
+          </Section>
+          <Section title={t.login}>
             {!needsCredentials(image) && <p class="note">{t.ownCredentialsHint}</p>}
             <KeyFields tenant={tenant} hint={`${t.sshKeysHint} ${t.createKeyHint}`} {...bind("keys")} />
             {entered.sshKeys && <Checkbox label={t.storeKeys} checked={storesKeys} onValue={setStoresKeys} />}
@@ -234,15 +232,14 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
                 }
               />
             )}
-          </section>
-          <section>
-            <h2>{t.connectivity}</h2>
+          </Section>
+          <Section title={t.connectivity}>
             <div class="columns">
               <Select label={t.network} options={[...options(catalogue.networks), ["", t.noNetwork]]} {...bind("network")} />
             </div>
             {network && <Checkbox label={t.publicIp} hint={t.publicIpHint} {...tick("publicIp")} />}
             {network && <Checkbox label={t.allowWeb} hint={t.allowWebHint} {...tick("allowWeb")} />}
-          </section>
+          </Section>
           <Checkbox label={t.deletionProtection} hint={t.launchProtectionHint} {...tick("isProtected")} />
           <details>
             <summary>{t.advancedOptions}</summary>

@@ -6,12 +6,11 @@ import type { Instance, Nic, PublicIp, Resource } from "../../api/resource";
 import { planWorkflow, runWorkflow } from "../../api/workflow";
 import { Bulk, type PreparedAction } from "../../components/bulk";
 import { Link } from "../../components/button";
-import { ago } from "../../components/format";
+import { createdColumn, pageColumn, stateColumn } from "../../components/columns";
 import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
 import { deletionBlocker } from "../../components/resource";
 import type { Params } from "../../components/router";
-import { State } from "../../components/state";
 import { t } from "../../locales";
 import {
   deleteEquivalents,
@@ -89,13 +88,13 @@ export function Instances({ params }: { params: Params }) {
   const inside = `/t/${tenant}/w/${workspace}`;
   const scope = { tenant, workspace };
   const columns: Column<Instance>[] = [
-    { title: t.name, cell: ({ metadata }) => <a href={`${inside}/instances/${metadata.name}`}>{metadata.name}</a> },
-    { title: t.state, cell: (view) => <State view={view} /> },
+    pageColumn(),
+    stateColumn(),
     { title: t.ipAddresses, cell: (view, known) => <Addresses view={view} known={known} scope={scope} />, wide: true },
     { title: t.size, cell: ({ spec }) => nameOf(spec.skuRef.resource).replace(/^seca\./, ""), wide: true },
     { title: t.zone, cell: ({ spec }) => spec.zone, wide: true },
     { title: t.failoverPriority, cell: failoverPriorityOf, wide: true },
-    { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
+    createdColumn(),
     {
       title: t.console,
       cell: (view) =>

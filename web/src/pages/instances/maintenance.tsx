@@ -3,6 +3,7 @@
 import type { Instance } from "../../api/resource";
 import { ago, dateTime } from "../../components/format";
 import { Table } from "../../components/listing";
+import { Section } from "../../components/section";
 import { t } from "../../locales/tenant";
 import { ApiMessage } from "../../messages";
 
@@ -14,8 +15,7 @@ export function MaintenanceEvents({ view }: { view: Instance }) {
   });
   if (!events.length) return null;
   return (
-    <section>
-      <h2>{t.maintenanceEvents}</h2>
+    <Section title={t.maintenanceEvents}>
       <Table
         caption={t.maintenanceEvents}
         rows={events}
@@ -33,6 +33,6 @@ export function MaintenanceEvents({ view }: { view: Instance }) {
           { title: t.details, cell: ({ message }) => <ApiMessage>{message}</ApiMessage> },
         ]}
       />
-    </section>
+    </Section>
   );
 }

@@ -7,12 +7,13 @@ import { collection, metadataOf, resolve, type Scope } from "../../api/path";
 import type { Instance, NetworkOptions, Nic } from "../../api/resource";
 import { runWorkflow, workflowRequest } from "../../api/workflow";
 import { NameSelect } from "../../components/choices";
+import { nameColumn } from "../../components/columns";
 import { command, scopeFlags } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
 import { Checkbox } from "../../components/field";
-import { Table } from "../../components/listing";
-import { ResourceLink } from "../../components/resource";
+import { ResourceTable } from "../../components/listing";
 import { ResourcePicker } from "../../components/resource-picker";
+import { Section } from "../../components/section";
 import { kindTitle } from "../../locales/kinds";
 import { t } from "../../locales/tenant";
 import { networkFlags } from "./launch";
@@ -22,25 +23,20 @@ const NETWORK_SERVICES = ["network-load-balancer", "internet-nat-gateway-instanc
 
 export function Nics({ view, nics, scope }: { view: Instance; nics: Nic[]; scope: Scope }) {
   return (
-    <section>
-      <div class="row">
-        <h2>{kindTitle("nic")}</h2>
-        <span class="end">{!managerOf(view) && <AttachNic view={view} scope={scope} />}</span>
-      </div>
+    <Section title={kindTitle("nic")} action={!managerOf(view) && <AttachNic view={view} scope={scope} />}>
       {nics.length > 0 && (
-        <Table
+        <ResourceTable
           caption={kindTitle("nic")}
           rows={nics}
-          keyOf={(nic) => nic.metadata.ref}
           columns={[
-            { title: t.name, cell: (nic) => <ResourceLink view={nic} /> },
+            nameColumn(),
             { title: t.network, cell: ({ spec }) => metadataOf(resolve(spec.subnetRef, scope) ?? "").network ?? "–" },
             { title: t.privateIps, cell: ({ status }) => <code>{status.addresses.join(" · ")}</code>, wide: true },
             { title: "", cell: (nic) => !managerOf(view) && <DetachNic view={view} nic={nic.metadata.name} /> },
           ]}
         />
       )}
-    </section>
+    </Section>
   );
 }
 

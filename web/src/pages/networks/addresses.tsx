@@ -5,19 +5,18 @@ import { createPermission } from "../../api/dry-run";
 import { collection, metadataOf, resolve } from "../../api/path";
 import type { Instance, PublicIp } from "../../api/resource";
 import { runWorkflow, workflowRequest } from "../../api/workflow";
+import { actionsColumn, createdColumn, nameColumn, stateColumn } from "../../components/columns";
 import { DialogButton } from "../../components/dialog";
 import { command, scopeFlags } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { asText } from "../../components/draft";
 import { Select, NameField } from "../../components/field";
-import { ago } from "../../components/format";
 import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
 import { RowActions } from "../../components/managed";
 import { KindAndLink } from "../../components/page-link";
 import type { Params } from "../../components/router";
-import { State } from "../../components/state";
-import { DeleteButton, ResourceLink } from "../../components/resource";
+import { DeleteButton } from "../../components/resource";
 import { ResourcePicker } from "../../components/resource-picker";
 import { t as routing } from "../../locales/routing";
 import { t } from "../../locales/tenant";
@@ -37,21 +36,18 @@ export function Addresses({ params }: { params: Params }) {
   const { tenant = "", workspace } = params;
   const columns: Column<PublicIp>[] = [
     { title: t.address, cell: (view) => <code>{view.status?.ipAddress}</code> },
-    { title: t.name, cell: (view) => <ResourceLink view={view} /> },
+    nameColumn(),
     { title: t.addressUser, cell: (view) => <KindAndLink to={userOf(view)} /> },
-    { title: t.state, cell: (view) => <State view={view} /> },
-    { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
-    {
-      title: "",
-      cell: (view) => (
-        <RowActions view={view}>
-          <Move view={view} />
-          {view.status.attachedTo && <Detach view={view} />}
-          <ProtectionButton view={view} />
-          <Delete view={view} />
-        </RowActions>
-      ),
-    },
+    stateColumn(),
+    createdColumn(),
+    actionsColumn((view) => (
+      <RowActions view={view}>
+        <Move view={view} />
+        {view.status.attachedTo && <Detach view={view} />}
+        <ProtectionButton view={view} />
+        <Delete view={view} />
+      </RowActions>
+    )),
   ];
   return (
     <ListFrame kind="public-ip" scope={{ tenant, workspace }} columns={columns} empty={t.noPublicIps}>
@@ -153,8 +149,11 @@ function Delete({ view }: { view: PublicIp }) {
   const { name } = view.metadata;
   const blocked = gatewayBlocker(view) ?? (view.status.attachedTo && t.addressAttached);
   return (
-    <DeleteButton view={view} kind="public-ip" blocked={blocked} title={t.deleteTitle(view.status?.ipAddress ?? name)}>
-      {t.deletePublicIpHint}
-    </DeleteButton>
+    <DeleteButton
+      view={view}
+      blocked={blocked}
+      title={t.deleteTitle(view.status?.ipAddress ?? name)}
+      hint={t.deletePublicIpHint}
+    />
   );
 }

@@ -4,6 +4,7 @@ import { nameOf, resolve, siblings, type Scope } from "../../api/path";
 import type { Network, Route, RoutingTable, Status, Subnet } from "../../api/resource";
 import { useWatch } from "../../api/watch";
 import { ErrorNotice } from "../../components/button";
+import { actionsColumn } from "../../components/columns";
 import { DetailFrame, detailPage, type DetailProps } from "../../components/detail-frame";
 import { Fact } from "../../components/fact";
 import { ago } from "../../components/format";
@@ -67,15 +68,12 @@ function RouteTable({ table, subnets, scope }: { table: RoutingTable; subnets: S
         targetRef.resource.includes("/") ? <KindAndLink to={resolve(targetRef, scope)} /> : <code>{targetRef.resource}</code>,
     },
     { title: t.state, cell: ({ status }) => <State view={{ metadata: table.metadata, spec: {}, status }} /> },
-    {
-      title: "",
-      cell: (route) => (
-        <div class="row end">
-          <ChangeTarget table={table} route={route} scope={scope} />
-          <RemoveRoute table={table} route={route} />
-        </div>
-      ),
-    },
+    actionsColumn((route) => (
+      <div class="row end">
+        <ChangeTarget table={table} route={route} scope={scope} />
+        <RemoveRoute table={table} route={route} />
+      </div>
+    )),
   ];
   return (
     <>

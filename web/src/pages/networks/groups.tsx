@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { managerOf } from "../../api/managed";
 import { collection } from "../../api/path";
 import type { Body, EffectiveRule, Protocol, SecurityGroupRuleSpec as Rule, SecurityGroup } from "../../api/resource";
+import { actionsColumn, nameColumn } from "../../components/columns";
 import { DialogButton } from "../../components/dialog";
 import { command, writeSnippets } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
@@ -12,7 +13,7 @@ import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
 import { RowActions } from "../../components/managed";
 import type { Params } from "../../components/router";
-import { DeleteButton, ResourceLink } from "../../components/resource";
+import { DeleteButton } from "../../components/resource";
 import { t } from "../../locales/tenant";
 import { bodyOf, change } from "../../api/change";
 import { RuleList, trafficOf } from "./rules";
@@ -22,20 +23,15 @@ const EGRESS: Rule = { direction: "egress" };
 export function Groups({ params }: { params: Params }) {
   const { tenant = "", workspace } = params;
   const columns: Column<SecurityGroup>[] = [
-    { title: t.name, cell: (view) => <ResourceLink view={view} /> },
+    nameColumn(),
     { title: t.inbound, cell: (view) => <Rules view={view} direction="ingress" /> },
     { title: t.outbound, cell: (view) => <Rules view={view} direction="egress" /> },
-    {
-      title: "",
-      cell: (view) => (
-        <RowActions view={view}>
-          <AddRule view={view} />
-          <DeleteButton view={view} kind="security-group">
-            {t.deleteSecurityGroupHint}
-          </DeleteButton>
-        </RowActions>
-      ),
-    },
+    actionsColumn((view) => (
+      <RowActions view={view}>
+        <AddRule view={view} />
+        <DeleteButton view={view} hint={t.deleteSecurityGroupHint} />
+      </RowActions>
+    )),
   ];
   return (
     <ListFrame kind="security-group" scope={{ tenant, workspace }} columns={columns} empty={t.noSecurityGroups}>

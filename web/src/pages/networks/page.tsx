@@ -6,14 +6,14 @@ import { collection, type Scope } from "../../api/path";
 import type { Network, Resource, Trace, Workspace } from "../../api/resource";
 import { useTick } from "../../api/tick";
 import { useWatch } from "../../api/watch";
+import { pageColumn, stateColumn } from "../../components/columns";
 import { errorMessage } from "../../components/dialog";
 import { ErrorNotice } from "../../components/button";
 import { Commands } from "../../components/commands";
 import { Select, TextField } from "../../components/field";
-import { Listing, Table, type Column } from "../../components/listing";
+import { Listing, ResourceTable, Table, type Column } from "../../components/listing";
 import type { Params } from "../../components/router";
-import { State } from "../../components/state";
-import { PageLink } from "../../components/page-link";
+import { Heading } from "../../components/section";
 import { kindTitle } from "../../locales/kinds";
 import { ApiMessage } from "../../messages";
 import { t } from "../../locales/tenant";
@@ -85,7 +85,7 @@ export function Networks({ params }: { params: Params }) {
             collection={collection("networks", scope)}
             caption={kindTitle("network")}
             columns={columns()}
-            empty={<p>{t.noNetworks}</p>}
+            empty={t.noNetworks}
           >
             <NewNetwork scope={scope} />
           </Listing>
@@ -96,8 +96,8 @@ export function Networks({ params }: { params: Params }) {
 }
 
 const columns = (): Column<Network>[] => [
-  { title: t.name, cell: ({ metadata }) => <PageLink to={metadata.ref} /> },
-  { title: t.state, cell: (view) => <State view={view} /> },
+  pageColumn(),
+  stateColumn(),
   { title: "IPv4", cell: ({ status }) => <code>{status?.cidr.ipv4 ?? "–"}</code> },
   { title: "IPv6", cell: ({ status }) => <code>{status?.cidr.ipv6 ?? "–"}</code>, wide: true },
   { title: "", cell: (view) => <RemoveNetwork view={view} /> },
@@ -171,13 +171,8 @@ function NetworkDiagramView({ scope }: { scope: Scope }) {
             />
           )}
           {connections.size > 0 && <Commands snippets={traceSnippets(scope, [...connections.values()].slice(0, 3))} />}
-          <div class="row">
-            <h2>{kindTitle("network")}</h2>
-            <span class="end">
-              <NewNetwork scope={scope} />
-            </span>
-          </div>
-          <Table caption={kindTitle("network")} rows={networks} keyOf={(item) => item.metadata.ref} columns={columns()} />
+          <Heading title={kindTitle("network")} action={<NewNetwork scope={scope} />} />
+          <ResourceTable caption={kindTitle("network")} rows={networks} columns={columns()} />
         </>
       )}
     </>

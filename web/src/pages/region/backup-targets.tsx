@@ -3,14 +3,12 @@
 import { useState } from "preact/hooks";
 import { create } from "../../api/call";
 import type { BackupTarget } from "../../api/resource";
+import { actionsColumn, createdColumn, nameColumn, stateColumn } from "../../components/columns";
 import { DialogButton } from "../../components/dialog";
 import { createSnippets } from "../../components/commands";
 import { Checkbox, Select, NameField, TextField } from "../../components/field";
-import { ago } from "../../components/format";
-import { Listing } from "../../components/listing";
-import { DeleteButton, ResourceLink } from "../../components/resource";
-import { State } from "../../components/state";
-import { kindTitle } from "../../locales/kinds";
+import { ListFrame } from "../../components/list-frame";
+import { DeleteButton } from "../../components/resource";
 import { t } from "../../locales/region";
 
 const TARGETS = "rempart.catalogue/v1/backup-targets";
@@ -18,11 +16,9 @@ const TARGETS = "rempart.catalogue/v1/backup-targets";
 export function BackupTargets() {
   return (
     <>
-      <h1>{kindTitle("backup-target")}</h1>
-      <p>{t.backupTargetsIntro}</p>
-      <Listing<BackupTarget>
-        collection={TARGETS}
-        caption={kindTitle("backup-target")}
+      <ListFrame<BackupTarget>
+        kind="backup-target"
+        intro={t.backupTargetsIntro}
         empty={
           <>
             <p>{t.noBackupTargets}</p>
@@ -30,8 +26,8 @@ export function BackupTargets() {
           </>
         }
         columns={[
-          { title: t.name, cell: (view) => <ResourceLink view={view} /> },
-          { title: t.state, cell: (view) => <State view={view} /> },
+          nameColumn(),
+          stateColumn(),
           {
             title: t.location,
             cell: ({ spec }) => (
@@ -41,19 +37,12 @@ export function BackupTargets() {
             ),
           },
           { title: t.endpoint, cell: ({ spec }) => (spec.endpoint ? <code>{spec.endpoint}</code> : "–"), wide: true },
-          { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
-          {
-            title: "",
-            cell: (view) => (
-              <DeleteButton view={view} kind="backup-target" typed={view.metadata.name}>
-                {t.deleteBackupTargetHint}
-              </DeleteButton>
-            ),
-          },
+          createdColumn(),
+          actionsColumn((view) => <DeleteButton view={view} typed={view.metadata.name} hint={t.deleteBackupTargetHint} />),
         ]}
       >
         <NewTarget />
-      </Listing>
+      </ListFrame>
       <p class="note">{t.rootKeyWarning}</p>
     </>
   );

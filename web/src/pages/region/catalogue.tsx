@@ -4,9 +4,9 @@ import { skusOf } from "../../api/path";
 import type { NetworkSku, Sku, StorageSku } from "../../api/resource";
 import { useWatch } from "../../api/watch";
 import { ErrorNotice } from "../../components/button";
+import { nameColumn } from "../../components/columns";
 import { number, plainSize } from "../../components/format";
-import { Table } from "../../components/listing";
-import { ResourceLink } from "../../components/resource";
+import { ResourceTable } from "../../components/listing";
 import { t } from "../../locales/region";
 import { OwnImages } from "../images/list";
 import { defaultColumn } from "./default-sku";
@@ -24,23 +24,17 @@ export function Catalogue() {
   const { items, problem } = useWatch([INSTANCE_SKUS, STORAGE_SKUS, NETWORK_SKUS]);
   const below = <R,>(prefix: string) =>
     [...items].filter(([ref]) => ref.startsWith(`${prefix}/`)).map(([, view]) => view as unknown as R);
-  const named = {
-    title: t.name,
-    cell: (view: { metadata: { name: string; ref: string } }) => <ResourceLink view={view} />,
-  };
-  const keyOf = (view: { metadata: { ref: string } }) => view.metadata.ref;
   const sizes = below<Sku>(INSTANCE_SKUS).sort((a, b) => a.spec.ram - b.spec.ram || a.spec.vCPU - b.spec.vCPU);
   return (
     <>
       <h1>{t.nav.catalogue}</h1>
       <ErrorNotice>{problem?.message}</ErrorNotice>
       <h2>{t.instanceSizes}</h2>
-      <Table<Sku>
+      <ResourceTable<Sku>
         caption={t.instanceSizes}
         rows={sizes}
-        keyOf={keyOf}
         columns={[
-          named,
+          nameColumn(),
           { title: "vCPU", cell: ({ spec }) => spec.vCPU, number: true },
           { title: t.memory, cell: ({ spec }) => plainSize(spec.ram), number: true },
           { title: t.quotas.gpus, cell: ({ spec }) => spec.gpu && `${spec.gpu.count} × ${spec.gpu.model}`, wide: true },
@@ -49,12 +43,11 @@ export function Catalogue() {
         ]}
       />
       <h2>{t.storageClasses}</h2>
-      <Table<StorageSku>
+      <ResourceTable<StorageSku>
         caption={t.storageClasses}
         rows={below<StorageSku>(STORAGE_SKUS)}
-        keyOf={keyOf}
         columns={[
-          named,
+          nameColumn(),
           { title: "IOPS", cell: ({ spec }) => number(spec.iops), number: true },
           { title: t.kind, cell: ({ spec }) => spec.type },
           defaultColumn(),
@@ -62,11 +55,10 @@ export function Catalogue() {
         ]}
       />
       <h2>{t.networkClasses}</h2>
-      <Table<NetworkSku>
+      <ResourceTable<NetworkSku>
         caption={t.networkClasses}
         rows={below<NetworkSku>(NETWORK_SKUS)}
-        keyOf={keyOf}
-        columns={[named, { title: "Mbit/s", cell: ({ spec }) => number(spec.bandwidth), number: true }, defaultColumn()]}
+        columns={[nameColumn(), { title: "Mbit/s", cell: ({ spec }) => number(spec.bandwidth), number: true }, defaultColumn()]}
       />
       <h2>{t.sharedImages}</h2>
       <OwnImages tenant={SHARED.tenant} caption={t.sharedImages} />

@@ -9,6 +9,7 @@ import { DialogButton } from "../../components/dialog";
 import { Select } from "../../components/field";
 import { ago, number } from "../../components/format";
 import { Table } from "../../components/listing";
+import { Section } from "../../components/section";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/region";
 import { ApiMessage } from "../../messages";
@@ -83,8 +84,7 @@ export function DrainProgress({ drain, events }: { drain: DrainStatus; events: D
   const hasLeftGuestOff = events.some(({ kind }) => kind === "guest-left-off");
   const stage = !settled ? "active" : running ? "blocked" : hasLeftGuestOff ? "leftOff" : "done";
   return (
-    <section>
-      <h2>{t.drainProgress}</h2>
+    <Section title={t.drainProgress}>
       <div class={`notice ${STAGE_TONES[stage]}`} role="status">
         <p>{t.drainStages[stage]}</p>
       </div>
@@ -118,7 +118,7 @@ export function DrainProgress({ drain, events }: { drain: DrainStatus; events: D
         />
       )}
       {events.length > 0 && <DrainEvents events={events} />}
-    </section>
+    </Section>
   );
 }
 

@@ -6,6 +6,7 @@ import { command } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
 import { ago, dateTime, number } from "../../components/format";
 import { Table } from "../../components/listing";
+import { Section } from "../../components/section";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/region";
 import { ApiMessage } from "../../messages";
@@ -111,8 +112,7 @@ export function FailoverProgress({ failover }: { failover: FailoverStatus }) {
     [t.evictedInstances, number(evicted)],
   ];
   return (
-    <section>
-      <h2>{t.failover}</h2>
+    <Section title={t.failover}>
       <div class={`notice ${FENCE_TONES[state]}`} role="status">
         <p>{t.fenceStates[state]}</p>
         {hold && <p>{t.fenceHolds[hold]}</p>}
@@ -149,6 +149,6 @@ export function FailoverProgress({ failover }: { failover: FailoverStatus }) {
           ]}
         />
       )}
-    </section>
+    </Section>
   );
 }

@@ -9,6 +9,7 @@ import { dateTime, formatList, mebibytes } from "../../components/format";
 import { Table } from "../../components/listing";
 import { ResourceLink } from "../../components/resource";
 import type { Params } from "../../components/router";
+import { Section } from "../../components/section";
 import { t } from "../../locales/region";
 import { ApiMessage } from "../../messages";
 import { Graphs } from "../graphs";
@@ -110,15 +111,14 @@ const stateOf = ({ state, power }: Placement) =>
 function HostedResources({ host }: { host: string }) {
   const { now, error } = usePolled<Placements>(`${PLACEMENTS}?host=${encodeURIComponent(host)}`, POLL_MS);
   return (
-    <section>
-      <h2>{t.hostedResources}</h2>
+    <Section title={t.hostedResources}>
       {error ? <ErrorNotice>{errorMessage(error)}</ErrorNotice> : !now && <p class="waiting">{t.loading}</p>}
-      {now?.items.length === 0 && <div class="empty">{t.noHostedResources}</div>}
-      {now && now.items.length > 0 && (
+      {now && (
         <Table
           caption={t.hostedResources}
           rows={now.items}
           keyOf={(item) => item.uid}
+          empty={t.noHostedResources}
           columns={[
             { title: t.resource, cell: (item) => <TenantResource of={item.ref} /> },
             {
@@ -137,6 +137,6 @@ function HostedResources({ host }: { host: string }) {
           ]}
         />
       )}
-    </section>
+    </Section>
   );
 }

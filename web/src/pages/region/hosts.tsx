@@ -1,5 +1,6 @@
 // The hosts, with their state and capacity.
 
+import { actionsColumn } from "../../components/columns";
 import { number } from "../../components/format";
 import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
@@ -29,20 +30,17 @@ const columns: () => Column<Host>[] = () => [
     cell: ({ status }) => `${status?.host.agentVersion} · ${status?.host.virtualization.hypervisorVersion}`,
     wide: true,
   },
-  {
-    title: "",
-    cell: (view) => (
-      <span class="row end">
-        <DrainButton
-          host={view.metadata}
-          current={view.status?.drain}
-          kind="quiet"
-          onDone={() => navigate(hostPage(view.metadata.name))}
-        />
-        <Cordon view={view} kind="quiet" />
-      </span>
-    ),
-  },
+  actionsColumn((view) => (
+    <span class="row end">
+      <DrainButton
+        host={view.metadata}
+        current={view.status?.drain}
+        kind="quiet"
+        onDone={() => navigate(hostPage(view.metadata.name))}
+      />
+      <Cordon view={view} kind="quiet" />
+    </span>
+  )),
 ];
 
 export function Hosts() {

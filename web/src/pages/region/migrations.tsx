@@ -9,7 +9,7 @@ import { Button, ErrorNotice } from "../../components/button";
 import { command } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
 import { ago, dateTime, mebibytes } from "../../components/format";
-import { Table, type Column } from "../../components/listing";
+import { ResourceTable, type Column } from "../../components/listing";
 import { Meter } from "../../components/meter";
 import { ResourceLink } from "../../components/resource";
 import { Badge } from "../../components/state";
@@ -114,7 +114,7 @@ export function Migrations() {
       {!current ? (
         <p class="waiting">{t.loading}</p>
       ) : all.length ? (
-        <Table caption={kindTitle("migration")} rows={all.slice(0, limit)} keyOf={(view) => view.metadata.ref} columns={columns()} />
+        <ResourceTable caption={kindTitle("migration")} rows={all.slice(0, limit)} columns={columns()} />
       ) : (
         !problem && <div class="empty">{t.noMigrations}</div>
       )}

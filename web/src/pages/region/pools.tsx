@@ -2,11 +2,11 @@
 
 import { useState } from "preact/hooks";
 import type { AddressPool } from "../../api/resource";
+import { deleteColumn, nameColumn } from "../../components/columns";
 import { CreateButton } from "../../components/create-button";
 import { asList, asText } from "../../components/draft";
 import { TextArea, NameField } from "../../components/field";
 import { ListFrame } from "../../components/list-frame";
-import { DeleteButton, ResourceLink } from "../../components/resource";
 import { t } from "../../locales/region";
 
 const POOLS = "rempart.catalogue/v1/address-pools";
@@ -17,19 +17,9 @@ export function Pools() {
       kind="address-pool"
       empty={t.noAddressPools}
       columns={[
-        {
-          title: t.name,
-          cell: (view) => <ResourceLink view={view} />,
-        },
+        nameColumn(),
         { title: t.blocks, cell: ({ spec }) => spec.blocks.map((block) => [<code key={block}>{block}</code>, " "]) },
-        {
-          title: "",
-          cell: (view) => (
-            <DeleteButton view={view} kind="address-pool">
-              {t.deleteAddressPoolHint}
-            </DeleteButton>
-          ),
-        },
+        deleteColumn(t.deleteAddressPoolHint),
       ]}
     >
       <NewPool />

@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { bodyOf, change } from "../../api/change";
 import { apiPath } from "../../api/path";
 import type { AnySku } from "../../api/resource";
+import { actionsColumn } from "../../components/columns";
 import { DialogButton } from "../../components/dialog";
 import { applyCommand } from "../../components/commands";
 import { TextField } from "../../components/field";
@@ -18,14 +19,11 @@ export const priceColumns = (unit: Unit): Column<AnySku>[] => [
     cell: (view) => rate(view, unit) ?? (view.annotations?.[PRICE_KEYS[unit]] ? <Badge tone="bad">{t.invalidPrice}</Badge> : "–"),
     number: true,
   },
-  {
-    title: "",
-    cell: (view) => (
-      <div class="row end">
-        <SetPrice view={view} unit={unit} />
-      </div>
-    ),
-  },
+  actionsColumn((view) => (
+    <div class="row end">
+      <SetPrice view={view} unit={unit} />
+    </div>
+  )),
 ];
 
 function SetPrice({ view, unit }: { view: AnySku; unit: Unit }) {

@@ -8,6 +8,7 @@ import { Commands } from "../../components/commands";
 import { ago, mebibytes, number } from "../../components/format";
 import { Table } from "../../components/listing";
 import { Meter } from "../../components/meter";
+import { Section } from "../../components/section";
 import { Badge } from "../../components/state";
 import { kindTitle } from "../../locales/kinds";
 import { ApiMessage } from "../../messages";
@@ -78,8 +79,7 @@ export function Status() {
             </section>
           ))}
           {now.overdue.length > 0 && (
-            <section>
-              <h2>{t.overdue(number(now.overdue.length))}</h2>
+            <Section title={t.overdue(number(now.overdue.length))}>
               <Table
                 caption={t.overdue(number(now.overdue.length))}
                 rows={now.overdue}
@@ -91,7 +91,7 @@ export function Status() {
                   { title: t.started, cell: (item) => ago(item.since) },
                 ]}
               />
-            </section>
+            </Section>
           )}
           <Commands snippets={{ rempart: "rempart status", requests: [{ method: "GET", path: STATUS_PATH }] }} />
         </>

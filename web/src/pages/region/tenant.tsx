@@ -11,6 +11,7 @@ import { dateTime, formatList } from "../../components/format";
 import { Meter } from "../../components/meter";
 import { ResourceLink } from "../../components/resource";
 import type { Params } from "../../components/router";
+import { Section } from "../../components/section";
 import { Explanation } from "../../components/state";
 import { t } from "../../locales/region";
 import { COUNTED, Owners, Quota, Suspend, TenantState } from "./tenants";
@@ -43,15 +44,14 @@ export function TenantDetail({ params: { name = "" } }: { params: Params }) {
             <Fact term={t.owners}>{formatList(view.spec.owners)}</Fact>
             <Fact term={t.created}>{view.metadata.createdAt && dateTime(view.metadata.createdAt)}</Fact>
           </dl>
-          <section>
-            <h2>{t.usage}</h2>
+          <Section title={t.usage}>
             <div class="meters">
               {COUNTED.flatMap((what) => {
                 const amount = usage[what];
                 return amount ? <Meter key={what} label={quotaLabel(what)} used={amount.used} limit={amount.limit} /> : [];
               })}
             </div>
-          </section>
+          </Section>
           <p class="row">
             <a href={`/region/audit?search=${encodeURIComponent(`tenants/${name}/`)}`}>{t.nav.audit}</a>·
             <ResourceLink view={view}>{t.editYaml}</ResourceLink>

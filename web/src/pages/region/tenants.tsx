@@ -5,6 +5,7 @@ import { QUOTA_ITEMS } from "rempart-api";
 import { tenantRef } from "../../api/path";
 import { MINOR_ITEMS, quotaLabel, usageOf } from "../../api/quota";
 import type { Countable, Tenant } from "../../api/resource";
+import { actionsColumn, pageColumn } from "../../components/columns";
 import { DialogButton } from "../../components/dialog";
 import { writeSnippets } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
@@ -36,7 +37,7 @@ export const TenantState = ({ view }: { view: Tenant }) =>
   view.spec.suspended ? <Badge tone="off">{t.suspended}</Badge> : <State view={view} />;
 
 const columns: () => Column<Tenant>[] = () => [
-  { title: t.name, cell: ({ metadata }) => <a href={`/region/tenants/${metadata.name}`}>{metadata.name}</a> },
+  pageColumn(),
   { title: t.owners, cell: ({ spec }) => formatList(spec.owners), wide: true },
   { title: t.state, cell: (view) => <TenantState view={view} /> },
   ...(["instances", "vCPU", "ramGB", "storageGB"] as const).map((what) => ({
@@ -45,15 +46,12 @@ const columns: () => Column<Tenant>[] = () => [
     number: true,
     wide: what !== "instances",
   })),
-  {
-    title: "",
-    cell: (view) => (
-      <div class="row end">
-        <Quota view={view} kind="quiet" />
-        <Suspend view={view} kind="quiet" />
-      </div>
-    ),
-  },
+  actionsColumn((view) => (
+    <div class="row end">
+      <Quota view={view} kind="quiet" />
+      <Suspend view={view} kind="quiet" />
+    </div>
+  )),
 ];
 
 export const Tenants = () => (
