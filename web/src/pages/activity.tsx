@@ -7,12 +7,12 @@ import type { AuditEntry, AuditPage, Metadata, TenantMemberList } from "../api/r
 import { useTick } from "../api/tick";
 import { errorMessage } from "../components/dialog";
 import { ErrorNotice } from "../components/button";
-import { ago, dateTime } from "../components/format";
 import { Table } from "../components/listing";
 import { setQuery, useUrl, type Params } from "../components/router";
 import { Search } from "../components/search";
 import { Section } from "../components/section";
 import { Badge } from "../components/state";
+import { RelativeTime } from "../components/values";
 import { ApiMessage } from "../messages";
 import { t } from "../locales/tenant";
 import { KnownMembers, RequestSentences, refOf } from "./activity-sentence";
@@ -52,15 +52,7 @@ function Entries({ rows, of, tenant }: { rows: AuditEntry[]; of: string; tenant:
             </>
           ),
         },
-        {
-          title: t.date,
-          number: true,
-          cell: ([{ at }]) => (
-            <time dateTime={at} title={dateTime(at)}>
-              {ago(at)}
-            </time>
-          ),
-        },
+        { title: t.date, number: true, cell: ([{ at }]) => <RelativeTime at={at} /> },
       ]}
     />
   );

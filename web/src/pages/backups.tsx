@@ -9,11 +9,12 @@ import { command } from "../components/commands";
 import { CreateButton } from "../components/create-button";
 import { asTarget, asText } from "../components/draft";
 import { Select, NameField, TextField } from "../components/field";
-import { ago, gigabytes, mebibytes, dateTime } from "../components/format";
+import { gigabytes, mebibytes } from "../components/format";
 import { Listing, type Column } from "../components/listing";
 import { ResourcePicker } from "../components/resource-picker";
 import { DeleteButton } from "../components/resource";
 import type { Params } from "../components/router";
+import { RelativeTime } from "../components/values";
 import { kindTitle } from "../locales/kinds";
 import { t } from "../locales/tenant";
 import { useNewVolume } from "./attach";
@@ -52,16 +53,6 @@ const columns: () => Column<Backup>[] = () => [
     </div>
   )),
 ];
-
-export function RelativeTime({ at }: { at: string | undefined }) {
-  return at ? (
-    <time dateTime={at} title={dateTime(at)}>
-      {ago(at)}
-    </time>
-  ) : (
-    <>–</>
-  );
-}
 
 export function Backups({ params }: { params: Params }) {
   const { tenant = "", workspace = "" } = params;

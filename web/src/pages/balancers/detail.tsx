@@ -3,11 +3,11 @@
 import { metadataOf, nameOf, resolve, type Scope } from "../../api/path";
 import type { NetworkLoadBalancer, Nic } from "../../api/resource";
 import { useWatch } from "../../api/watch";
-import { CopyButton } from "../../components/commands";
 import { DeleteAction, DetailFrame, detailPage, type DetailProps } from "../../components/detail-frame";
 import { Fact } from "../../components/fact";
 import { ago } from "../../components/format";
 import { ResourceLink } from "../../components/resource";
+import { CopyRow } from "../../components/values";
 import { t } from "../../locales/balancers";
 import { AdmitButton } from "./admission";
 import { HealthyCount, Members } from "./members";
@@ -47,10 +47,7 @@ function Facts({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) {
   return (
     <dl class="facts balancer-facts">
       <Fact term={t.dnsName}>
-        <span class="row">
-          <code>{dnsName}</code>
-          <CopyButton text={dnsName} />
-        </span>
+        <CopyRow text={dnsName} />
       </Fact>
       <Fact term={t.ipAddresses}>{status.addresses?.map((address) => <code key={address}>{address}</code>)}</Fact>
       <Fact term={t.publicIp}>

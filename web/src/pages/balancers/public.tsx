@@ -1,7 +1,7 @@
 // The public IPs of a load balancer, and the dialogs that make it public or internal.
 
 import type { NetworkLoadBalancer, Nic } from "../../api/resource";
-import { CopyButton } from "../../components/commands";
+import { CopyRow } from "../../components/values";
 import { ChangeList } from "../../components/workflow";
 import { t } from "../../locales/balancers";
 import { RemainingQuota } from "../quota";
@@ -16,10 +16,7 @@ export function PublicAddresses({ view, nic }: { view: NetworkLoadBalancer; nic:
   return (
     <>
       {addresses.map((address) => (
-        <span key={address} class="row">
-          <code>{address}</code>
-          <CopyButton text={address} />
-        </span>
+        <CopyRow key={address} text={address} />
       ))}
       {!addresses.length && <div>{t.none}</div>}
       <ConfigureButton

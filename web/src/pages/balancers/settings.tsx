@@ -6,6 +6,7 @@ import type { NetworkLoadBalancer } from "../../api/resource";
 import { NameSelect } from "../../components/choices";
 import { TextArea } from "../../components/field";
 import { asLines, parseLabels } from "../../components/label-lines";
+import { Chips } from "../../components/values";
 import { t } from "../../locales/balancers";
 import { ConfigureButton } from "./configure";
 import { proxiedPorts, sourceNote } from "./modes";
@@ -36,11 +37,7 @@ export function MemberLabels({ view }: { view: NetworkLoadBalancer }) {
   const [text, setText] = useState("");
   return (
     <>
-      {labels.map((label) => (
-        <code key={label} class="chip">
-          {label}
-        </code>
-      ))}
+      <Chips texts={labels} />
       {!labels.length && <div>{t.none}</div>}
       <ConfigureButton
         view={view}

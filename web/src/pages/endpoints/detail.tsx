@@ -3,10 +3,10 @@
 import { metadataOf, nameOf, resolve } from "../../api/path";
 import type { Model, ModelEndpoint } from "../../api/resource";
 import { Link } from "../../components/button";
-import { CopyButton } from "../../components/commands";
 import { DeleteAction, DetailFrame, detailPage, type DetailProps } from "../../components/detail-frame";
 import { Fact } from "../../components/fact";
 import { ago, dateTime, number } from "../../components/format";
+import { CopyRow } from "../../components/values";
 import { t } from "../../locales/endpoints";
 import { ApiMessage } from "../../messages";
 import { Access } from "./access";
@@ -52,14 +52,7 @@ function Facts({ view, models }: { view: ModelEndpoint; models: readonly Model[]
   const instanceUrl = `/t/${scope.tenant}/w/${scope.workspace}/instances/${instance?.name}`;
   return (
     <dl class="facts">
-      <Fact term={t.baseUrl}>
-        {status.url && (
-          <span class="row">
-            <code>{status.url}</code>
-            <CopyButton text={status.url} />
-          </span>
-        )}
-      </Fact>
+      <Fact term={t.baseUrl}>{status.url && <CopyRow text={status.url} />}</Fact>
       <Fact term={t.model}>
         {modelName}
         <br />

@@ -6,9 +6,10 @@ import type { Backup, Instance, Page } from "../../api/resource";
 import { stateColumn } from "../../components/columns";
 import { gigabytes } from "../../components/format";
 import { ResourceTable } from "../../components/listing";
+import { RelativeTime } from "../../components/values";
 import { kindTitle } from "../../locales/kinds";
 import { t } from "../../locales/tenant";
-import { RelativeTime, TakeBackup } from "../backups";
+import { TakeBackup } from "../backups";
 import { volumesOf } from "./actions";
 
 const SHOWN = 5;

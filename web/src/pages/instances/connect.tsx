@@ -2,6 +2,7 @@
 
 import type { EffectiveRule, Instance, SecurityGroup } from "../../api/resource";
 import { CopyButton, LoginHint, command, scopeFlags } from "../../components/commands";
+import { Chips } from "../../components/values";
 import { t } from "../../locales/tenant";
 import { exposure, trafficOf } from "../networks/rules";
 import { SETS_KEY, SETS_PASSWORD } from "./access";
@@ -63,11 +64,7 @@ export function HowToConnect({ view, exposed, isLoading }: Props) {
       {exposed.length > 0 && exposed.every((item) => item.groups) && (
         <div class="row">
           <span>{t.openToInternet}</span>
-          {[...new Set(ports)].map((text) => (
-            <code key={text} class="chip">
-              {text}
-            </code>
-          ))}
+          <Chips texts={[...new Set(ports)]} />
           {!ports.length && t.noneSelected}
           <a href={groupsPage}>{t.changePorts}</a>
         </div>

@@ -4,6 +4,7 @@ import { managerOf } from "../../api/managed";
 import { nameOf } from "../../api/path";
 import { isProtected } from "../../api/protection";
 import type { Instance, Nic, Sku, Volume } from "../../api/resource";
+import { Fact } from "../../components/fact";
 import { ago, dateTime, elapsed } from "../../components/format";
 import { t } from "../../locales/tenant";
 import { ProtectionButton } from "../protection";
@@ -27,44 +28,26 @@ export function Facts({ view, nics, publicAddresses, size, boot }: FactsProps) {
   return (
     <dl class="facts">
       {publicAddresses.length > 0 && (
-        <div>
-          <dt>{t.publicIp}</dt>
-          <dd>
-            {publicAddresses.map((item) => (
-              <Copyable key={item} text={item} />
-            ))}
-          </dd>
-        </div>
+        <Fact term={t.publicIp}>
+          {publicAddresses.map((item) => (
+            <Copyable key={item} text={item} />
+          ))}
+        </Fact>
       )}
       {nics.length > 0 && (
-        <div>
-          <dt>{t.privateIps}</dt>
-          <dd>
-            {nics
-              .flatMap((nic) => nic.status?.addresses ?? [])
-              .map((item) => (
-                <Copyable key={item} text={item} />
-              ))}
-          </dd>
-        </div>
+        <Fact term={t.privateIps}>
+          {nics
+            .flatMap((nic) => nic.status?.addresses ?? [])
+            .map((item) => (
+              <Copyable key={item} text={item} />
+            ))}
+        </Fact>
       )}
-      <div>
-        <dt>{t.size}</dt>
-        <dd>
-          {size ? describeSize(size.spec) : nameOf(spec.skuRef.resource)}{" "}
-          {!isManaged && <Resize view={view} size={size} />}
-        </dd>
-      </div>
-      <div>
-        <dt>{t.zone}</dt>
-        <dd>{spec.zone}</dd>
-      </div>
-      {boot?.spec.sourceImageRef && (
-        <div>
-          <dt>{t.image}</dt>
-          <dd>{nameOf(boot.spec.sourceImageRef.resource)}</dd>
-        </div>
-      )}
+      <Fact term={t.size}>
+        {size ? describeSize(size.spec) : nameOf(spec.skuRef.resource)} {!isManaged && <Resize view={view} size={size} />}
+      </Fact>
+      <Fact term={t.zone}>{spec.zone}</Fact>
+      <Fact term={t.image}>{nameOf(boot?.spec.sourceImageRef?.resource ?? "")}</Fact>
       {nics.length > 0 && (
         <div>
           <dt>{t.securityGroup}</dt>
@@ -74,12 +57,9 @@ export function Facts({ view, nics, publicAddresses, size, boot }: FactsProps) {
           {spec.securityGroupRef && <dd>{t.onEveryNic(nameOf(spec.securityGroupRef.resource))}</dd>}
         </div>
       )}
-      <div>
-        <dt>{t.deletionProtection}</dt>
-        <dd>
-          {t.protectionStates[isProtected(view) ? "on" : "off"]} {!isManaged && <ProtectionButton view={view} />}
-        </dd>
-      </div>
+      <Fact term={t.deletionProtection}>
+        {t.protectionStates[isProtected(view) ? "on" : "off"]} {!isManaged && <ProtectionButton view={view} />}
+      </Fact>
       <div>
         <dt>{t.labels}</dt>
         <Labels view={view} isEditable={!isManaged} />

@@ -7,6 +7,7 @@ import { writeSnippets } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
 import { TextArea } from "../../components/field";
 import { asLines, parseLabels, type LabelMap } from "../../components/label-lines";
+import { Chips } from "../../components/values";
 import { t } from "../../locales/tenant";
 
 export function Labels({ view, isEditable }: { view: Instance; isEditable: boolean }) {
@@ -18,11 +19,7 @@ export function Labels({ view, isEditable }: { view: Instance; isEditable: boole
     bodyOf({ ...now, labels: merged(parseLabels(asLines(opened).join("\n")), now.labels ?? {}, parseLabels(text)) });
   return (
     <dd>
-      {asLines(labels).map((line) => (
-        <code key={line} class="chip">
-          {line}
-        </code>
-      ))}
+      <Chips texts={asLines(labels)} />
       {!Object.keys(labels).length && t.none}{" "}
       {isEditable && (
         <DialogButton

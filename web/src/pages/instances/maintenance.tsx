@@ -1,9 +1,9 @@
 // The events in an instance's history that the tenant did not request: migrations, and shutdowns for maintenance.
 
 import type { Instance } from "../../api/resource";
-import { ago, dateTime } from "../../components/format";
 import { Table } from "../../components/listing";
 import { Section } from "../../components/section";
+import { RelativeTime } from "../../components/values";
 import { t } from "../../locales/tenant";
 import { ApiMessage } from "../../messages";
 
@@ -21,14 +21,7 @@ export function MaintenanceEvents({ view }: { view: Instance }) {
         rows={events}
         keyOf={({ at, title }) => at + title}
         columns={[
-          {
-            title: t.date,
-            cell: ({ at }) => (
-              <time dateTime={at} title={dateTime(at)}>
-                {ago(at)}
-              </time>
-            ),
-          },
+          { title: t.date, cell: ({ at }) => <RelativeTime at={at} /> },
           { title: t.event, cell: ({ title }) => <b>{title}</b> },
           { title: t.details, cell: ({ message }) => <ApiMessage>{message}</ApiMessage> },
         ]}

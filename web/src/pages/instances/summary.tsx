@@ -3,6 +3,7 @@
 import type { Image, Launch, Sku } from "../../api/resource";
 import { DEFAULT_NETWORK } from "../../api/workflow";
 import { asList, asText } from "../../components/draft";
+import { Fact } from "../../components/fact";
 import { formatList, plainSize } from "../../components/format";
 import { t } from "../../locales/tenant";
 import { osOf } from "../images/card";
@@ -35,26 +36,18 @@ export function Summary(props: Props) {
   const { network } = launch;
   const source = BOOT_SOURCES.find((source) => source in launch) ?? "image";
   const groups = asList(network?.securityGroups).map(asText);
-  const firewall = [groups.length || hasDefaultGroup ? t.groupRules(groups.join(", ") || DEFAULT_NETWORK) : "SSH, ping", launch.allowWeb && "HTTP, HTTPS"];
-  const rows = [
-    [t.bootSources[source], (image && osOf(image)) ?? asText(launch[source])],
-    [t.size, sku && describeSize(sku.spec)],
-    [t.disk, bootGB ? plainSize(bootGB) : t.sameAsSource],
-    [t.network, network?.none ? t.noNetwork : network?.publicIp ? t.publicAndPrivate : t.privateOnly],
-    [t.inboundTraffic, !network?.none && firewall.filter(Boolean).join(" + ")],
-    [t.login, describeLogin(props)],
-  ] as const;
+  const firewall = [
+    groups.length || hasDefaultGroup ? t.groupRules(groups.join(", ") || DEFAULT_NETWORK) : "SSH, ping",
+    launch.allowWeb && "HTTP, HTTPS",
+  ];
   return (
     <dl>
-      {rows.map(
-        ([term, value]) =>
-          value && (
-            <div key={term}>
-              <dt>{term}</dt>
-              <dd>{value}</dd>
-            </div>
-          ),
-      )}
+      <Fact term={t.bootSources[source]}>{(image && osOf(image)) ?? asText(launch[source])}</Fact>
+      <Fact term={t.size}>{sku && describeSize(sku.spec)}</Fact>
+      <Fact term={t.disk}>{bootGB ? plainSize(bootGB) : t.sameAsSource}</Fact>
+      <Fact term={t.network}>{network?.none ? t.noNetwork : network?.publicIp ? t.publicAndPrivate : t.privateOnly}</Fact>
+      <Fact term={t.inboundTraffic}>{!network?.none && firewall.filter(Boolean).join(" + ")}</Fact>
+      <Fact term={t.login}>{describeLogin(props)}</Fact>
     </dl>
   );
 }

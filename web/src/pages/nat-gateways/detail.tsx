@@ -2,11 +2,11 @@
 
 import { nameOf, resolve } from "../../api/path";
 import type { NatGateway } from "../../api/resource";
-import { CopyButton } from "../../components/commands";
 import { DeleteAction, DetailFrame, detailPage, type DetailProps } from "../../components/detail-frame";
 import { Fact } from "../../components/fact";
 import { ago } from "../../components/format";
 import { PageLink, pageUrl } from "../../components/page-link";
+import { CopyRow } from "../../components/values";
 import { t } from "../../locales/routing";
 
 export const subnetNames = ({ status }: NatGateway) =>
@@ -22,14 +22,7 @@ function Content({ view, scope }: DetailProps<NatGateway>) {
   return (
     <DetailFrame view={view} actions={actions} link={network && <a href={pageUrl(network)}>{t.showRoutes}</a>}>
       <dl class="facts">
-        <Fact term={t.publicIp}>
-          {status.publicAddress && (
-            <span class="row">
-              <code>{status.publicAddress}</code>
-              <CopyButton text={status.publicAddress} />
-            </span>
-          )}
-        </Fact>
+        <Fact term={t.publicIp}>{status.publicAddress && <CopyRow text={status.publicAddress} />}</Fact>
         <Fact term={t.network}>
           <PageLink to={network} />
         </Fact>

@@ -3,6 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { nameOf, resolve, type Scope } from "../../api/path";
 import type { EffectiveRule, Instance, Nic, SecurityGroup } from "../../api/resource";
+import { Fact } from "../../components/fact";
 import { ResourceLink } from "../../components/resource";
 import { t } from "../../locales/tenant";
 
@@ -78,16 +79,10 @@ export function RuleList({ groups, direction, controls }: Props) {
 export function AllowedTraffic({ groups }: Pick<Props, "groups">) {
   return (
     <dl class="facts traffic">
-      <div>
-        <dt>{t.inbound}</dt>
-        <dd>
-          <RuleList groups={groups} direction="ingress" />
-        </dd>
-      </div>
-      <div>
-        <dt>{t.outbound}</dt>
-        <dd>{groups.length ? <RuleList groups={groups} direction="egress" /> : t.allTraffic}</dd>
-      </div>
+      <Fact term={t.inbound}>
+        <RuleList groups={groups} direction="ingress" />
+      </Fact>
+      <Fact term={t.outbound}>{groups.length ? <RuleList groups={groups} direction="egress" /> : t.allTraffic}</Fact>
     </dl>
   );
 }

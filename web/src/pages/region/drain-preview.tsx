@@ -8,10 +8,10 @@ import { ErrorNotice } from "../../components/button";
 import { errorMessage } from "../../components/dialog";
 import { Table } from "../../components/listing";
 import { Badge } from "../../components/state";
+import { MessageCaption } from "../../components/values";
 import { Warnings } from "../../components/warnings";
 import { t } from "../../locales/region";
-import { ApiMessage } from "../../messages";
-import { TenantResource } from "./tenant-resource";
+import { resourceColumn } from "./tenant-resource";
 
 const MOVES = "/providers/rempart.dry-run/v1/moves";
 
@@ -64,16 +64,14 @@ export function DrainPreview({ host, fallback }: { host: string; fallback: Drain
         rows={[...preview.moves].sort((a, b) => ORDER.indexOf(effectOf(a)) - ORDER.indexOf(effectOf(b)))}
         keyOf={(move) => move.resource}
         columns={[
-          { title: t.resource, cell: (move) => <TenantResource of={move.resource} /> },
+          resourceColumn(),
           {
             title: t.expectedEffect,
             cell: (move) => (
               <>
                 <Badge tone={TONES[effectOf(move)]}>{t.moveEffects[effectOf(move)]}</Badge>
                 {move.target && ` → ${move.target}`}
-                <small class="caption">
-                  <ApiMessage>{move.reason}</ApiMessage>
-                </small>
+                <MessageCaption text={move.reason} />
               </>
             ),
           },

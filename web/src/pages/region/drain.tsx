@@ -6,6 +6,7 @@ import { apiPath } from "../../api/path";
 import type { DrainFallback } from "../../api/resource";
 import { command } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
+import { Fact } from "../../components/fact";
 import { Select } from "../../components/field";
 import { ago, number } from "../../components/format";
 import { Table } from "../../components/listing";
@@ -14,7 +15,7 @@ import { Badge } from "../../components/state";
 import { t } from "../../locales/region";
 import { ApiMessage } from "../../messages";
 import { DrainPreview } from "./drain-preview";
-import { TenantResource } from "./tenant-resource";
+import { resourceColumn } from "./tenant-resource";
 
 /** The states of the remaining resources, in the order in which they are listed. */
 const TONES = { blocked: "bad", migrating: "busy", waiting: "off", stopped: "off" } as const;
@@ -89,17 +90,10 @@ export function DrainProgress({ drain, events }: { drain: DrainStatus; events: D
         <p>{t.drainStages[stage]}</p>
       </div>
       <dl class="facts">
-        {[
-          [t.runningGuests, number(running)],
-          [t.resourcesLeft, number(remaining.length)],
-          [t.started, ago(since)],
-          [t.fallback, t.fallbacks[fallback]],
-        ].map(([term, value]) => (
-          <div key={term}>
-            <dt>{term}</dt>
-            <dd>{value}</dd>
-          </div>
-        ))}
+        <Fact term={t.runningGuests}>{number(running)}</Fact>
+        <Fact term={t.resourcesLeft}>{number(remaining.length)}</Fact>
+        <Fact term={t.started}>{ago(since)}</Fact>
+        <Fact term={t.fallback}>{t.fallbacks[fallback]}</Fact>
       </dl>
       {remaining.length > 0 && (
         <Table
@@ -107,7 +101,7 @@ export function DrainProgress({ drain, events }: { drain: DrainStatus; events: D
           rows={[...remaining].sort((a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state))}
           keyOf={(item) => item.resource + item.message}
           columns={[
-            { title: t.resource, cell: (item) => <TenantResource of={item.resource} /> },
+            resourceColumn(),
             { title: t.state, cell: ({ state }) => <Badge tone={TONES[state]}>{t.drainItemStates[state]}</Badge> },
             {
               title: t.details,
@@ -131,7 +125,7 @@ function DrainEvents({ events }: { events: DrainEvent[] }) {
         rows={events}
         keyOf={({ migration, kind }) => `${migration}/${kind}`}
         columns={[
-          { title: t.resource, cell: ({ resource }) => <TenantResource of={resource} /> },
+          resourceColumn(),
           {
             title: t.drainEvent,
             cell: ({ kind, migration }) => (

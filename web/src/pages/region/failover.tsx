@@ -4,13 +4,14 @@ import { post } from "../../api/call";
 import { apiPath } from "../../api/path";
 import { command } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
+import { Fact } from "../../components/fact";
 import { ago, dateTime, number } from "../../components/format";
 import { Table } from "../../components/listing";
 import { Section } from "../../components/section";
 import { Badge } from "../../components/state";
+import { MessageCaption } from "../../components/values";
 import { t } from "../../locales/region";
-import { ApiMessage } from "../../messages";
-import { TenantResource } from "./tenant-resource";
+import { resourceColumn } from "./tenant-resource";
 
 const FENCE_TONES = { unfenced: "bad", fencing: "busy", fenced: "bad", lifting: "busy" };
 const ITEM_TONES = { blocked: "bad", recovering: "busy", automatic: "busy", manual: "off" } as const;
@@ -77,10 +78,7 @@ export function FailoverActions({ host, failover, hasBmc }: FailoverActionsProps
             caption={t.dataLoss}
             rows={remaining}
             keyOf={(item) => item.resource}
-            columns={[
-              { title: t.resource, cell: (item) => <TenantResource of={item.resource} /> },
-              { title: t.dataLoss, cell: (item) => <DataLoss item={item} /> },
-            ]}
+            columns={[resourceColumn(), { title: t.dataLoss, cell: (item) => <DataLoss item={item} /> }]}
           />
         </DialogButton>
       )}
@@ -105,12 +103,6 @@ export function FailoverProgress({ failover }: { failover: FailoverStatus }) {
   const isDue = (item: FailoverItem) => state === "fenced" && (item.automatic || recovering);
   const stateOf = (item: FailoverItem) =>
     item.blocked && isDue(item) ? "blocked" : recovering ? "recovering" : item.automatic ? "automatic" : "manual";
-  const facts = [
-    [t.started, ago(since)],
-    [t.blocklisted, blocklisted?.join(", ")],
-    [t.confirmedBy, confirmedBy],
-    [t.evictedInstances, number(evicted)],
-  ];
   return (
     <Section title={t.failover}>
       <div class={`notice ${FENCE_TONES[state]}`} role="status">
@@ -118,14 +110,10 @@ export function FailoverProgress({ failover }: { failover: FailoverStatus }) {
         {hold && <p>{t.fenceHolds[hold]}</p>}
       </div>
       <dl class="facts">
-        {facts
-          .filter(([, value]) => value)
-          .map(([term, value]) => (
-            <div key={term}>
-              <dt>{term}</dt>
-              <dd>{value}</dd>
-            </div>
-          ))}
+        <Fact term={t.started}>{ago(since)}</Fact>
+        <Fact term={t.blocklisted}>{blocklisted?.join(", ")}</Fact>
+        <Fact term={t.confirmedBy}>{confirmedBy}</Fact>
+        <Fact term={t.evictedInstances}>{number(evicted)}</Fact>
       </dl>
       {remaining.length > 0 && (
         <Table
@@ -133,15 +121,13 @@ export function FailoverProgress({ failover }: { failover: FailoverStatus }) {
           rows={remaining}
           keyOf={(item) => item.resource}
           columns={[
-            { title: t.resource, cell: (item) => <TenantResource of={item.resource} /> },
+            resourceColumn(),
             {
               title: t.state,
               cell: (item) => (
                 <>
                   <Badge tone={ITEM_TONES[stateOf(item)]}>{t.failoverItemStates[stateOf(item)]}</Badge>
-                  <small class="caption">
-                    <ApiMessage>{item.blocked}</ApiMessage>
-                  </small>
+                  <MessageCaption text={item.blocked} />
                 </>
               ),
             },

@@ -5,11 +5,13 @@ import { usePolled } from "../../api/poll";
 import type { Placement, Placements } from "../../api/resource";
 import { ErrorNotice } from "../../components/button";
 import { errorMessage } from "../../components/dialog";
+import { Fact } from "../../components/fact";
 import { dateTime, formatList, mebibytes } from "../../components/format";
 import { Table } from "../../components/listing";
 import { ResourceLink } from "../../components/resource";
 import type { Params } from "../../components/router";
 import { Section } from "../../components/section";
+import { MessageCaption } from "../../components/values";
 import { t } from "../../locales/region";
 import { ApiMessage } from "../../messages";
 import { Graphs } from "../graphs";
@@ -76,26 +78,18 @@ export function HostDetail({ params: { name = "" } }: { params: Params }) {
 function HostFacts({ view: { spec, status } }: { view: Host }) {
   if (!status?.since) return null;
   const { agentVersion, virtualization, disk, network, pools = [] } = status.host;
-  const facts = [
-    [t.zone, spec.zone],
-    [status.hostState === "unreachable" ? t.unreachableSince : t.connectedSince, status.hostState !== "revoked" && dateTime(status.since)],
-    [t.virtualisation, t.accelerations[virtualization.acceleration]],
-    [t.version, `Rempart ${agentVersion}, ${virtualization.hypervisorVersion}, libvirt ${virtualization.libvirtVersion}`],
-    [t.freeDiskSpace, disk && t.countOfTotal(mebibytes(disk.freeMiB), mebibytes(disk.sizeMiB))],
-    [t.storagePools, pools.length > 0 && formatList(pools.map((pool) => pool.name))],
-    [t.tunnelAddress, network?.tunnelAddress],
-  ] as const;
+  const versions = `Rempart ${agentVersion}, ${virtualization.hypervisorVersion}, libvirt ${virtualization.libvirtVersion}`;
   return (
     <dl class="facts">
-      {facts.map(
-        ([label, value]) =>
-          value && (
-            <div key={label}>
-              <dt>{label}</dt>
-              <dd>{value}</dd>
-            </div>
-          ),
-      )}
+      <Fact term={t.zone}>{spec.zone}</Fact>
+      <Fact term={status.hostState === "unreachable" ? t.unreachableSince : t.connectedSince}>
+        {status.hostState !== "revoked" && dateTime(status.since)}
+      </Fact>
+      <Fact term={t.virtualisation}>{t.accelerations[virtualization.acceleration]}</Fact>
+      <Fact term={t.version}>{versions}</Fact>
+      <Fact term={t.freeDiskSpace}>{disk && t.countOfTotal(mebibytes(disk.freeMiB), mebibytes(disk.sizeMiB))}</Fact>
+      <Fact term={t.storagePools}>{pools.length > 0 && formatList(pools.map((pool) => pool.name))}</Fact>
+      <Fact term={t.tunnelAddress}>{network?.tunnelAddress}</Fact>
     </dl>
   );
 }
@@ -126,9 +120,7 @@ function HostedResources({ host }: { host: string }) {
               cell: (item) => (
                 <>
                   {stateOf(item)}
-                  <small class="caption">
-                    <ApiMessage>{item.message}</ApiMessage>
-                  </small>
+                  <MessageCaption text={item.message} />
                 </>
               ),
             },

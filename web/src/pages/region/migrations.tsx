@@ -8,14 +8,14 @@ import { useWatch } from "../../api/watch";
 import { Button, ErrorNotice } from "../../components/button";
 import { command } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
-import { ago, dateTime, mebibytes } from "../../components/format";
+import { mebibytes } from "../../components/format";
 import { ResourceTable, type Column } from "../../components/listing";
 import { Meter } from "../../components/meter";
 import { ResourceLink } from "../../components/resource";
 import { Badge } from "../../components/state";
+import { MessageCaption, RelativeTime } from "../../components/values";
 import { kindTitle } from "../../locales/kinds";
 import { t } from "../../locales/region";
-import { ApiMessage } from "../../messages";
 import { HostLink } from "./host-status";
 import { MIGRATIONS, MigrateButton } from "./migrate";
 import { TenantResource } from "./tenant-resource";
@@ -40,15 +40,7 @@ const columns: () => Column<Migration>[] = () => [
     ),
   },
   { title: t.progress, cell: ({ status }) => <Progress status={status} /> },
-  {
-    title: t.started,
-    cell: ({ metadata: { createdAt = "" } }) => (
-      <time dateTime={createdAt} title={dateTime(createdAt)}>
-        {ago(createdAt)}
-      </time>
-    ),
-    wide: true,
-  },
+  { title: t.started, cell: ({ metadata }) => <RelativeTime at={metadata.createdAt} />, wide: true },
   { title: t.name, cell: (view) => <ResourceLink view={view} />, wide: true },
   { title: "", cell: (view) => !view.status.outcome && <Cancel view={view} /> },
 ];
@@ -70,9 +62,7 @@ function Progress({ status: { phase, outcome, failure, sentBytes, totalBytes, co
       ) : (
         <Badge tone="busy">{t.migrationPhases[phase]}</Badge>
       )}
-      <small class="caption">
-        <ApiMessage>{failure ?? conditions?.[0]?.message}</ApiMessage>
-      </small>
+      <MessageCaption text={failure ?? conditions?.[0]?.message} />
     </>
   );
 }

@@ -1,7 +1,9 @@
 // The name of a tenant's resource on an operator page, where resources of all tenants appear together.
 
 import { metadataOf } from "../../api/path";
+import type { Column } from "../../components/listing";
 import { kindLabel } from "../../locales/kinds";
+import { t } from "../../locales/region";
 
 /** `of` is the resource's `ref`. */
 export function TenantResource({ of }: { of: string }) {
@@ -15,3 +17,9 @@ export function TenantResource({ of }: { of: string }) {
     </span>
   );
 }
+
+/** Returns the first column of the tables of drains and failovers. */
+export const resourceColumn = (): Column<{ resource: string }> => ({
+  title: t.resource,
+  cell: ({ resource }) => <TenantResource of={resource} />,
+});
