@@ -36,6 +36,13 @@ export const LoginHint = () => (
 export const scopeFlags = ({ tenant, workspace }: { tenant?: string; workspace?: string | undefined }) =>
   [tenant && "-t", tenant, workspace && "-w", workspace] as const;
 
+/** Returns a `rempart` command that acts in a tenant or a workspace. */
+export const cliIn = (scope: Parameters<typeof scopeFlags>[0], ...args: Parameters<typeof command>) =>
+  command("rempart", ...args, ...scopeFlags(scope));
+
+/** Returns the CLI flag for an optional value. */
+export const flag = (name: string, value: string | number | undefined) => Boolean(value) && `${name}=${value}`;
+
 /** Returns a `rempart apply` command, for kinds that have no dedicated command. */
 export function applyCommand(kind: string, ref: string, body: Body): string {
   const { name, tenant, workspace, network } = metadataOf(ref);
@@ -88,7 +95,7 @@ export const terraformDestroy = (...all: { kind: string; name: string }[]) =>
 export const deleteCommands = (...refs: string[]): Omit<Snippets, "requests"> => ({
   rempart: refs
     .map(metadataOf)
-    .map((metadata) => command("rempart", "delete", metadata.kind, metadata.name, ...scopeFlags(metadata)))
+    .map((metadata) => cliIn(metadata, "delete", metadata.kind, metadata.name))
     .join("\n"),
   terraform: terraformDestroy(...refs.map(metadataOf)),
 });

@@ -10,7 +10,7 @@ import { workflowRequest } from "../api/workflow";
 import { t } from "../locales";
 import { kindTitle } from "../locales/kinds";
 import { ErrorNotice } from "./button";
-import { command, scopeFlags } from "./commands";
+import { cliIn } from "./commands";
 import { listUrl } from "./page-link";
 import { DeleteButton, ResourceLink, deletionBlocker } from "./resource";
 import { navigate, type Page } from "./router";
@@ -94,7 +94,7 @@ export function DeleteAction({ view, hint, notice, words }: DeleteProps) {
       confirm={t.delete}
       requires={deletePermission(ref)}
       request={workflowRequest(ref, "delete", {})}
-      equivalents={() => ({ rempart: command("rempart", ...(words ?? ["delete", word]), name, ...scopeFlags(view.metadata)) })}
+      equivalents={() => ({ rempart: cliIn(view.metadata, ...(words ?? ["delete", word]), name) })}
     >
       <p>{hint}</p>
       {notice}

@@ -8,7 +8,7 @@ import { isProtected } from "../api/protection";
 import type { Resource } from "../api/resource";
 import { t } from "../locales";
 import { DialogButton } from "./dialog";
-import { command, scopeFlags, terraformDestroy } from "./commands";
+import { cliIn, terraformDestroy } from "./commands";
 
 interface ResourceLinkProps {
   view: { metadata: Pick<Resource["metadata"], "name" | "ref"> };
@@ -45,7 +45,7 @@ export function DeleteButton({ view, kind = view.metadata.kind, blocked, isPromi
       title={t.deleteTitle(name)}
       confirm={t.delete}
       snippets={{
-        rempart: command("rempart", "delete", kind, name, ...scopeFlags(view.metadata)),
+        rempart: cliIn(view.metadata, "delete", kind, name),
         requests: [{ method: "DELETE", path: apiPath(ref) }],
         // Terraform has no resources for these kinds.
         ...(!/sku$|^region$|^user$/.test(view.metadata.kind) && { terraform: terraformDestroy(view.metadata) }),

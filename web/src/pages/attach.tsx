@@ -6,7 +6,7 @@ import { bodyOf, change } from "../api/change";
 import { apiPath, collection, metadataOf, nameOf, resolve, type Scope } from "../api/path";
 import type { Body, Instance, InstanceSpec, Volume, ResourceWrite } from "../api/resource";
 import { DialogButton } from "../components/dialog";
-import { command, createSnippets, terraform, type Snippets } from "../components/commands";
+import { cliIn, createSnippets, terraform, type Snippets } from "../components/commands";
 import { useNewResource } from "../components/create-button";
 import { ResourcePicker } from "../components/resource-picker";
 import { t } from "../locales/tenant";
@@ -20,9 +20,9 @@ function withVolumes(view: Instance, edit: (volumes: Attached) => Attached): Bod
 const scopeOf = ({ metadata }: Instance): Scope => ({ tenant: metadata.tenant ?? "", workspace: metadata.workspace });
 
 function snippets(view: Instance, action: "attach" | "detach", volume: string, edit: (volumes: Attached) => Attached): Snippets {
-  const { name, tenant, workspace, ref } = view.metadata;
+  const { name, ref } = view.metadata;
   return {
-    rempart: command("rempart", "volume", action, name, volume, "-t", tenant, "-w", workspace),
+    rempart: cliIn(view.metadata, "volume", action, name, volume),
     requests: [{ method: "PUT", path: apiPath(ref), body: withVolumes(view, edit) }],
     terraform: terraform("instance", ref, withVolumes(view, edit)),
   };

@@ -5,7 +5,7 @@ import { collection, nameOf } from "../api/path";
 import type { BackedUpVolume, Backup, Instance, Volume } from "../api/resource";
 import { actionsColumn, nameColumn, stateColumn } from "../components/columns";
 import { DialogButton } from "../components/dialog";
-import { command } from "../components/commands";
+import { cliIn, command, flag } from "../components/commands";
 import { CreateButton } from "../components/create-button";
 import { asTarget, asText } from "../components/draft";
 import { Select, NameField, TextField } from "../components/field";
@@ -110,19 +110,15 @@ export function TakeBackup({ scope, of }: { scope: Scope; of?: Volume | Instance
         setKind(spec.instanceRef ? "instance" : "block-storage");
         setSource(asTarget(spec.instanceRef ?? spec.blockStorageRef));
       }}
-      rempart={command(
-        "rempart",
+      rempart={cliIn(
+        scope,
         "backup",
         "create",
         name || "monday",
         isInstance ? "--instance" : "--volume",
         source || "data",
         quiesce && "--quiesce",
-        bucket !== "" && `--bucket=${bucket}`,
-        "-t",
-        scope.tenant,
-        "-w",
-        scope.workspace,
+        flag("--bucket", bucket),
       )}
     >
       {!of && (

@@ -10,7 +10,7 @@ import { useTick } from "../api/tick";
 import { useWatch } from "../api/watch";
 import { Link, ErrorNotice } from "../components/button";
 import { actionsColumn } from "../components/columns";
-import { command } from "../components/commands";
+import { cliIn } from "../components/commands";
 import { CreateButton } from "../components/create-button";
 import { NameField } from "../components/field";
 import { lastWorkspace } from "../components/frame";
@@ -188,7 +188,7 @@ function NewWorkspace({ tenant }: { tenant: string }) {
       title={t.createWorkspace}
       resource={{ ref: `${collection("workspaces", { tenant })}/${name || "shop"}`, body: { spec: {} } }}
       read={setName}
-      rempart={command("rempart", "create", "workspace", name || "shop", "-t", tenant)}
+      rempart={cliIn({ tenant }, "create", "workspace", name || "shop")}
       onCreated={(ref) => navigate(`/t/${tenant}/w/${nameOf(ref)}/instances`)}
     >
       <NameField label={t.name} value={name} onValue={setName} hint={t.workspaceHint} />

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { bodyOf, change } from "../api/change";
 import { DELETION_PROTECTION, isProtected } from "../api/protection";
 import type { Instance, PublicIp, Volume } from "../api/resource";
-import { command, scopeFlags, writeSnippets } from "../components/commands";
+import { cliIn, writeSnippets } from "../components/commands";
 import { DialogButton } from "../components/dialog";
 import { t } from "../locales/tenant";
 
@@ -27,7 +27,7 @@ export function ProtectionButton({ view }: { view: Protectable }) {
       onOpen={() => setWanted(opposite)}
       snippets={{
         ...writeSnippets(kind, ref, edit(view)),
-        rempart: command("rempart", wanted === "on" ? "protect" : "unprotect", kind, name, ...scopeFlags(view.metadata)),
+        rempart: cliIn(view.metadata, wanted === "on" ? "protect" : "unprotect", kind, name),
       }}
       task={() => change(ref, edit)}
     >

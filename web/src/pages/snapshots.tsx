@@ -7,7 +7,7 @@ import type { Instance, Snapshot, Volume } from "../api/resource";
 import { actionsColumn, nameColumn, stateColumn } from "../components/columns";
 import { DialogButton, errorMessage } from "../components/dialog";
 import { ErrorNotice } from "../components/button";
-import { command } from "../components/commands";
+import { cliIn, flag } from "../components/commands";
 import { CreateButton } from "../components/create-button";
 import { asTarget } from "../components/draft";
 import { Select, NameField } from "../components/field";
@@ -60,18 +60,14 @@ export function TakeSnapshot({ of }: { of: Volume | Instance }) {
       onOpen={() => setName(`${source.slice(0, 100)}-${timestampSuffix()}`)}
       resource={{ ref, body }}
       read={(name, spec) => (setName(name), setQuiesce(spec.quiesce === true))}
-      rempart={command(
-        "rempart",
+      rempart={cliIn(
+        of.metadata,
         "snapshot",
         "create",
         name,
         isInstance ? "--instance" : "--volume",
         source,
         quiesce && "--quiesce",
-        "-t",
-        tenant,
-        "-w",
-        workspace,
       )}
     >
       <NameField label={t.name} value={name} onValue={setName} hint={t.snapshotsIntro} />
@@ -81,7 +77,7 @@ export function TakeSnapshot({ of }: { of: Volume | Instance }) {
 }
 
 function Restore({ view }: { view: Snapshot }) {
-  const { name, tenant, workspace, ref } = view.metadata;
+  const { name, ref } = view.metadata;
   const path = `${apiPath(ref)}/restore`;
   return (
     <DialogButton
@@ -93,7 +89,7 @@ function Restore({ view }: { view: Snapshot }) {
       danger
       typed={name}
       snippets={{
-        rempart: command("rempart", "snapshot", "restore", name, "-t", tenant, "-w", workspace),
+        rempart: cliIn(view.metadata, "snapshot", "restore", name),
         requests: [{ method: "POST", path }],
       }}
       task={() => post(path)}
@@ -139,19 +135,7 @@ function Copy({ view }: { view: Snapshot }) {
       onOpen={() => setOpened(opened + 1)}
       resource={{ ref: target, body }}
       read={(name, spec) => (setTo(name), setSku(asTarget(spec.skuRef)))}
-      rempart={command(
-        "rempart",
-        "snapshot",
-        "copy",
-        name,
-        to,
-        volumes.length > 1 && `--volume=${from}`,
-        Boolean(sku) && `--sku=${sku}`,
-        "-t",
-        tenant,
-        "-w",
-        workspace,
-      )}
+      rempart={cliIn(view.metadata, "snapshot", "copy", name, to, volumes.length > 1 && `--volume=${from}`, flag("--sku", sku))}
     >
       {volumes.length > 1 && (
         <Select label={t.volume} value={from} onValue={setFrom} options={volumes.map((item) => [item, item])} />

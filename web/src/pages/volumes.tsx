@@ -6,7 +6,7 @@ import { apiPath, collection, nameOf, resolve } from "../api/path";
 import type { Instance, Volume } from "../api/resource";
 import { actionsColumn, nameColumn, stateColumn } from "../components/columns";
 import { DialogButton } from "../components/dialog";
-import { command } from "../components/commands";
+import { cliIn } from "../components/commands";
 import { asTarget, asText } from "../components/draft";
 import { NameField, TextField } from "../components/field";
 import { gigabytes } from "../components/format";
@@ -76,20 +76,7 @@ export function NewVolume({ tenant, workspace, instance }: { tenant: string; wor
   const scope = { tenant, workspace };
   const body = { spec: { sizeGB: Number(size), skuRef: { resource: `skus/${sku}` } } };
   const shown = name || "data";
-  const createCommand = command(
-    "rempart",
-    "create",
-    "volume",
-    shown,
-    "--size-gb",
-    size,
-    "--sku",
-    sku,
-    "-t",
-    tenant,
-    "-w",
-    workspace,
-  );
+  const createCommand = cliIn(scope, "create", "volume", shown, "--size-gb", size, "--sku", sku);
   const ref = `${collection("block-storages", scope)}/${shown}`;
   const volume = useNewVolume(createCommand, { ref, body }, instance ?? instanceName, (name, spec) => {
     setName(name);
@@ -141,7 +128,7 @@ function Extend({ view }: { view: Volume }) {
       blocked={view.metadata.deletedAt ? t.errors.deleting : false}
       disabledReason={Number(size) > now ? undefined : t.mustBeLarger}
       snippets={{
-        rempart: command("rempart", "grow", name, size, "-t", tenant, "-w", workspace),
+        rempart: cliIn({ tenant, workspace }, "grow", name, size),
         requests: [{ method: "PUT", path: apiPath(ref), body: grown(view) }],
         terraform: `size_gb = ${size}  # rempart_block_storage.${name}`,
       }}

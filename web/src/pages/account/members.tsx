@@ -6,7 +6,7 @@ import { createPermission } from "../../api/dry-run";
 import { collection, membersPath } from "../../api/path";
 import type { MemberInvitation, TenantMember, TenantMemberList } from "../../api/resource";
 import { NameChoices } from "../../components/choices";
-import { command } from "../../components/commands";
+import { cliIn } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
 import { Checkbox, Select, TextField } from "../../components/field";
 import { dateTime } from "../../components/format";
@@ -53,7 +53,7 @@ function InviteMember({ tenant, blocked, roles, left }: ActionProps & { roles: r
       requires={createPermission(collection("role-assignments", { tenant }))}
       onOpen={() => (setName(""), setRole(DEFAULT_ROLE), setWorkspaces([]), setWithImages(true))}
       snippets={{
-        rempart: command("rempart", "member", "invite", displayName || "Bob Martin", "--role", role, ...scope, "-t", tenant),
+        rempart: cliIn({ tenant }, "member", "invite", displayName || "Bob Martin", "--role", role, ...scope),
         requests: [request],
       }}
       task={async () => showInvitationLink(displayName, (await call<MemberInvitation>(request)).url)}
@@ -81,7 +81,7 @@ function RemoveMember({ tenant, blocked, member }: ActionProps & { member: Tenan
       isSilent
       blocked={blocked}
       requires={createPermission(collection("role-assignments", { tenant }))}
-      snippets={{ rempart: command("rempart", "member", "remove", subject, "-t", tenant), requests: [request] }}
+      snippets={{ rempart: cliIn({ tenant }, "member", "remove", subject), requests: [request] }}
       task={() => call(request)}
     >
       <p>{invitationExpiresAt ? t.withdrawInvitationHint : t.removeFromTenantHint}</p>

@@ -5,7 +5,7 @@ import { writePermission } from "../../api/dry-run";
 import { metadataOf } from "../../api/path";
 import type { ConfigureBalancer, NetworkLoadBalancer, PortMapping } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
-import { command, scopeFlags } from "../../components/commands";
+import { cliIn } from "../../components/commands";
 import { asLines } from "../../components/label-lines";
 import { ChangeList, WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/balancers";
@@ -21,7 +21,7 @@ export function configureCommand(ref: string, body: ConfigureBalancer): string {
   const { create, route, addMembers = [], removeMembers, memberLabels, securityGroup, healthCheck: check } = body;
   const metadata = metadataOf(ref);
   const line = (verb: string, ...args: (string | false | undefined)[]) =>
-    command("rempart", "load-balancer", verb, metadata.name, ...args, ...scopeFlags(metadata));
+    cliIn(metadata, "load-balancer", verb, metadata.name, ...args);
   const clearsLabels = memberLabels && !Object.keys(memberLabels).length;
   if (body.removeRoutes) return line("remove-route", ...body.removeRoutes);
   if (removeMembers) {

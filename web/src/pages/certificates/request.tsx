@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { bodyOf, change } from "../../api/change";
 import { collection, metadataOf, nameOf, type Scope } from "../../api/path";
 import type { Certificate } from "../../api/resource";
-import { command, scopeFlags, writeSnippets } from "../../components/commands";
+import { cliIn, writeSnippets } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { DialogButton } from "../../components/dialog";
 import { DomainsField, parseDomains } from "../../components/domains-field";
@@ -16,7 +16,7 @@ import { certificateUrl } from "./parts";
 
 function requestCommand(ref: string, domains: readonly string[]): string {
   const flags = domains.map((domain) => `--domain=${domain}`);
-  return command("rempart", "certificate", "request", nameOf(ref), ...flags, ...scopeFlags(metadataOf(ref)));
+  return cliIn(metadataOf(ref), "certificate", "request", nameOf(ref), ...flags);
 }
 
 const withDomains = (view: Certificate, domains: string[]) => bodyOf({ ...view, spec: { domains } });

@@ -6,7 +6,7 @@ import { bodyOf, change } from "../../api/change";
 import { apiPath, collection, nameOf, type Scope } from "../../api/path";
 import type { Certificate } from "../../api/resource";
 import { ErrorNotice } from "../../components/button";
-import { command, scopeFlags } from "../../components/commands";
+import { cliIn } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
 import { NameField } from "../../components/field";
 import { PemField, type PemFile } from "../../components/pem-field";
@@ -35,7 +35,7 @@ export function UploadCertificate({ scope, view }: { scope: Scope; view?: Certif
       confirm={view ? t.save : t.create}
       disabledReason={chain ? fileError : t.selectCertificate}
       snippets={{
-        rempart: command("rempart", "certificate", "upload", nameOf(ref), ...flags, ...scopeFlags(scope)),
+        rempart: cliIn(scope, "certificate", "upload", nameOf(ref), ...flags),
         requests: [view ? { method: "PUT", path: apiPath(ref), body: shown } : createRequest(ref, shown)],
       }}
       warnsOf={{ ref, body: bodyOf({ ...view, spec }) }}

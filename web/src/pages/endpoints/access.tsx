@@ -5,13 +5,12 @@ import { writePermission } from "../../api/dry-run";
 import type { ModelEndpoint, Serve } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { ErrorNotice } from "../../components/button";
-import { command, scopeFlags } from "../../components/commands";
+import { cliIn, flag } from "../../components/commands";
 import { DomainsField, parseDomains } from "../../components/domains-field";
 import { Checkbox, Select } from "../../components/field";
 import { PemField, type PemFile } from "../../components/pem-field";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/endpoints";
-import { flag } from "../instances/launch";
 
 export function Access({ view: { metadata, spec } }: { view: ModelEndpoint }) {
   const [chosenPublic, setPublic] = useState<boolean>();
@@ -63,8 +62,14 @@ export function Access({ view: { metadata, spec } }: { view: ModelEndpoint }) {
       disabledReason={disabledReason}
       request={disabledReason ? undefined : workflowRequest(metadata.ref, "serve", body)}
       shownRequest={workflowRequest(metadata.ref, "serve", shown)}
-      equivalents={() => ({ rempart: command("rempart", "model", "serve", metadata.name, ...flags, ...scopeFlags(metadata)) })}
-      onOpen={() => (setPublic(undefined), setAutomatic(undefined), setDomainText(storedDomains), setRemoving(false), clearFiles())}
+      equivalents={() => ({ rempart: cliIn(metadata, "model", "serve", metadata.name, ...flags) })}
+      onOpen={() => (
+        setPublic(undefined),
+        setAutomatic(undefined),
+        setDomainText(storedDomains),
+        setRemoving(false),
+        clearFiles()
+      )}
       onDone={clearFiles}
     >
       <Checkbox

@@ -3,11 +3,10 @@
 import { writePermission } from "../../api/dry-run";
 import type { ModelEndpoint } from "../../api/resource";
 import { runWorkflow, workflowRequest } from "../../api/workflow";
-import { command, scopeFlags } from "../../components/commands";
+import { cliIn, flag } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
 import { t } from "../../locales/endpoints";
 import { ApiMessage } from "../../messages";
-import { flag } from "../instances/launch";
 
 /** Once an automatic certificate has expired, that reason replaces the one of its order. */
 const ORDER_REASONS = ["OrderingCertificate", "CertificateOrderFailed", "CertificateExpired"];
@@ -50,7 +49,7 @@ function RetryOrder({ view: { metadata, spec } }: { view: ModelEndpoint }) {
       confirm={t.retryOrder}
       requires={writePermission(metadata.ref)}
       snippets={{
-        rempart: command("rempart", "model", "serve", metadata.name, ...flags, ...scopeFlags(metadata)),
+        rempart: cliIn(metadata, "model", "serve", metadata.name, ...flags),
         requests: [request],
       }}
       task={() => runWorkflow(request)}

@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 import type { ModelEndpoint } from "../../api/resource";
 import { Button } from "../../components/button";
-import { CopyButton, command, scopeFlags } from "../../components/commands";
+import { CopyButton, cliIn, command } from "../../components/commands";
 import { Section } from "../../components/section";
 import { t } from "../../locales/endpoints";
 
@@ -66,7 +66,7 @@ export function ClientSettings({ view: { metadata, spec, status } }: { view: Mod
   const all = examples(status.url, metadata.name, status.reranker ? "rerank" : (status.task ?? "chat"));
   const text = all[chosen]?.[1] ?? "";
   const address = status.publicAddress ?? status.address;
-  const connect = command("rempart", "endpoint", "connect", metadata.name, ...scopeFlags(metadata));
+  const connect = cliIn(metadata, "endpoint", "connect", metadata.name);
   return (
     <Section title={t.clientSettings}>
       <div class="panel">

@@ -5,7 +5,7 @@ import { writePermission } from "../../api/dry-run";
 import type { ModelEndpoint } from "../../api/resource";
 import { runWorkflow, workflowRequest } from "../../api/workflow";
 import { Button } from "../../components/button";
-import { CopyButton, command, scopeFlags } from "../../components/commands";
+import { CopyButton, cliIn } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
 import { TextField } from "../../components/field";
 import { Table } from "../../components/listing";
@@ -113,7 +113,7 @@ function AddKey({ view: { metadata }, keyring }: { view: ModelEndpoint; keyring:
       confirm={t.create}
       requires={writePermission(metadata.ref)}
       snippets={{
-        rempart: command("rempart", "endpoint", "add-key", metadata.name, shown, ...scopeFlags(metadata)),
+        rempart: cliIn(metadata, "endpoint", "add-key", metadata.name, shown),
         requests: [workflowRequest(metadata.ref, "add-key", exampleRecord(shown))],
       }}
       onOpen={() => setName("")}
@@ -146,7 +146,7 @@ function RevokeKey({ view: { metadata }, name }: { view: ModelEndpoint; name: st
       confirm={t.revoke}
       requires={writePermission(metadata.ref)}
       snippets={{
-        rempart: command("rempart", "endpoint", "revoke-key", metadata.name, name, ...scopeFlags(metadata)),
+        rempart: cliIn(metadata, "endpoint", "revoke-key", metadata.name, name),
         requests: [request],
       }}
       task={() => runWorkflow(request)}

@@ -7,7 +7,7 @@ import type { ApiKey, Model, ModelEndpoint, Plan } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { NameSelect } from "../../components/choices";
 import { createdColumn, pageColumn, stateColumn } from "../../components/columns";
-import { command, scopeFlags } from "../../components/commands";
+import { cliIn, flag } from "../../components/commands";
 import { NameField } from "../../components/field";
 import { useSession } from "../../components/frame";
 import { ListFrame } from "../../components/list-frame";
@@ -16,7 +16,6 @@ import { pageUrl } from "../../components/page-link";
 import { navigate, type Params } from "../../components/router";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/endpoints";
-import { flag } from "../instances/launch";
 import { ModelSelect, SkuSelect, useModels } from "./choices";
 import { exampleRecord, generateSecret, recordOf, rememberKey } from "./secrets";
 
@@ -82,7 +81,7 @@ function CreateEndpoint({ scope, models }: { scope: Scope; models: readonly Mode
       flag("--network", network),
       isNewWorkspace && "--create-workspace",
     ];
-    return { rempart: command("rempart", "model", "serve", name, ...flags, ...scopeFlags(scope)) };
+    return { rempart: cliIn(scope, "model", "serve", name, ...flags) };
   };
   return (
     <WorkflowButton

@@ -5,11 +5,10 @@ import { writePermission } from "../../api/dry-run";
 import { nameOf } from "../../api/path";
 import type { Model, ModelEndpoint, Serve } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
-import { command, scopeFlags } from "../../components/commands";
+import { cliIn, flag } from "../../components/commands";
 import { TextField } from "../../components/field";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/endpoints";
-import { flag } from "../instances/launch";
 import { ModelSelect, SkuSelect } from "./choices";
 
 export const LIMITS = [
@@ -45,7 +44,7 @@ export function Settings({ view, models }: { view: ModelEndpoint; models: readon
       requires={writePermission(metadata.ref)}
       disabledReason={isChanged ? undefined : t.nothingChanged}
       request={isChanged ? workflowRequest(metadata.ref, "serve", body) : undefined}
-      equivalents={() => ({ rempart: command("rempart", "model", "serve", metadata.name, ...flags, ...scopeFlags(metadata)) })}
+      equivalents={() => ({ rempart: cliIn(metadata, "model", "serve", metadata.name, ...flags) })}
       onOpen={() => setEdits({})}
     >
       <p>{t.settingsHint}</p>

@@ -7,7 +7,7 @@ import { createPermission } from "../../api/dry-run";
 import { asName, collection } from "../../api/path";
 import type { Body, Distribution, DistributionList, Image } from "../../api/resource";
 import { ErrorNotice } from "../../components/button";
-import { command, terraform, writeSnippets } from "../../components/commands";
+import { cliIn, terraform, writeSnippets } from "../../components/commands";
 import { DialogButton, errorMessage } from "../../components/dialog";
 import { NameField, Select, TextField } from "../../components/field";
 import { t } from "../../locales/images";
@@ -66,7 +66,7 @@ export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }
       onOpen={load}
       onDone={onDone}
       snippets={{
-        rempart: command("rempart", "image", "pull", ...origin, `--name=${name}`, refresh && `--refresh=${refresh}`, "-t", tenant),
+        rempart: cliIn({ tenant }, "image", "pull", ...origin, `--name=${name}`, refresh && `--refresh=${refresh}`),
         requests: [createRequest(ref, body)],
         terraform: terraform("image", ref, body),
       }}
@@ -118,7 +118,7 @@ export function Refresh({ view }: { view: Image }) {
       onOpen={() => chooseInterval(view.spec.source?.refresh ?? "never")}
       snippets={{
         requests: writeSnippets("image", ref, edit(view)).requests,
-        rempart: command("rempart", "image", "pull", name, `--refresh=${interval}`, "-t", tenant),
+        rempart: cliIn({ tenant }, "image", "pull", name, `--refresh=${interval}`),
       }}
       task={() => change<Image>(ref, edit)}
     >

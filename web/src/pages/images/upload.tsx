@@ -7,7 +7,7 @@ import { apiPath, asName, collection } from "../../api/path";
 import type { Body, Workspace, ResourceWrite } from "../../api/resource";
 import { defaultOf, listSkus } from "../../api/skus";
 import { DialogButton } from "../../components/dialog";
-import { command, createSnippets, terraform, type Snippets } from "../../components/commands";
+import { cliIn, command, createSnippets, terraform, type Snippets } from "../../components/commands";
 import { Select, NameField } from "../../components/field";
 import { DEFAULT_WORKSPACE } from "../../components/frame";
 import { t } from "../../locales/images";
@@ -124,8 +124,8 @@ export function Upload({ tenant }: { tenant: string }) {
       requires={createPermission(images)}
       onOpen={() => load(file)}
       snippets={{
-        rempart: command(
-          "rempart",
+        rempart: cliIn(
+          { tenant },
           "image",
           "upload",
           file?.name ?? "debian.qcow2",
@@ -133,8 +133,6 @@ export function Upload({ tenant }: { tenant: string }) {
           name || "debian",
           "--arch",
           architecture,
-          "-t",
-          tenant,
         ),
         requests: plan ? requests(plan, `${images}/${name || "debian"}`, architecture, file?.name ?? "debian.qcow2") : [],
         terraform: terraform("image", `${images}/${name || "debian"}`, {

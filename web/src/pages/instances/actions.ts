@@ -6,7 +6,7 @@ import { managedReason } from "../../api/managed";
 import { collection, actionPath, resolve, type Scope } from "../../api/path";
 import type { Instance, Plan, Volume } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
-import { command, deleteCommands, scopeFlags, type Snippets } from "../../components/commands";
+import { cliIn, deleteCommands, type Snippets } from "../../components/commands";
 import { t } from "../../locales";
 
 export type PowerAction = "start" | "stop" | "restart";
@@ -37,7 +37,7 @@ export const createInstancePermission = (scope: Scope) => createPermission(colle
 export function powerSnippets(action: PowerAction, view: Instance): Snippets {
   const { name } = view.metadata;
   return {
-    rempart: command("rempart", action, name, ...scopeFlags(view.metadata)),
+    rempart: cliIn(view.metadata, action, name),
     requests: [powerPermission(action, view)],
     ...(action !== "restart" && {
       terraform: `power_state = "${action === "start" ? "on" : "off"}"  # rempart_instance.${name}`,

@@ -1,7 +1,7 @@
 // How to connect to an instance: the command that works with its addresses, keys and security groups, and its open ports.
 
 import type { EffectiveRule, Instance, SecurityGroup } from "../../api/resource";
-import { CopyButton, LoginHint, command, scopeFlags } from "../../components/commands";
+import { CopyButton, LoginHint, cliIn, command } from "../../components/commands";
 import { Chips } from "../../components/values";
 import { t } from "../../locales/tenant";
 import { exposure, trafficOf } from "../networks/rules";
@@ -39,7 +39,7 @@ export function HowToConnect({ view, exposed, isLoading }: Props) {
   const { metadata, spec, status, annotations } = view;
   const user = annotations?.["rempart.login-name"] ?? "root";
   const direct = exposed.find((item) => !item.groups || openRules(item).some(admitsSsh));
-  const tunnelled = command("rempart", "ssh", metadata.name, ...scopeFlags(metadata));
+  const tunnelled = cliIn(metadata, "ssh", metadata.name);
   const hasKey = Boolean(spec.sshKeys?.length) || SETS_KEY.test(spec.userData ?? "");
   const hasPassword = SETS_PASSWORD.test(spec.userData ?? "");
   const offersSsh = hasNic && (hasKey || !hasPassword);

@@ -7,7 +7,7 @@ import { checkPermission, createPermission } from "../../api/dry-run";
 import { apiPath, collection, metadataOf } from "../../api/path";
 import type { DistributionList, Image } from "../../api/resource";
 import { Button } from "../../components/button";
-import { command, type Snippets } from "../../components/commands";
+import { cliIn, type Snippets } from "../../components/commands";
 import { t } from "../../locales/tenant";
 import { ApiMessage, localiseMessage } from "../../messages";
 
@@ -42,8 +42,8 @@ const pullBody = (image: Image) => bodyOf({ ...image, spec: { ...image.spec, blo
 /** Puts the pull of `image`, if it needs one, before the snippets of a launch. */
 export function withPull(image: Image | undefined, launch: Snippets): Snippets {
   if (!image || !needsPull(image)) return launch;
-  const { name, tenant, ref } = image.metadata;
-  const pull = command("rempart", "image", "pull", name, image.spec.source?.refresh && `--refresh=${REFRESH}`, "-t", tenant);
+  const { name, ref } = image.metadata;
+  const pull = cliIn(image.metadata, "image", "pull", name, image.spec.source?.refresh && `--refresh=${REFRESH}`);
   return {
     ...(launch.rempart && { rempart: `${pull}\n${launch.rempart}` }),
     requests: [createRequest(ref, pullBody(image)), ...launch.requests],

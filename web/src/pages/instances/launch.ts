@@ -3,7 +3,7 @@
 import type { Scope } from "../../api/path";
 import type { Launch } from "../../api/resource";
 import { DEFAULT_NETWORK } from "../../api/workflow";
-import { command, scopeFlags } from "../../components/commands";
+import { cliIn, flag } from "../../components/commands";
 import { asList, asText } from "../../components/draft";
 import { keyFlags, keyOptions, type KeySelection } from "./keys";
 
@@ -75,9 +75,6 @@ export function toFields(launch: Launch): LaunchFields {
   };
 }
 
-/** Returns the CLI flag for an optional value. */
-export const flag = (name: string, value: string | number | undefined) => Boolean(value) && `${name}=${value}`;
-
 /** Returns an image's name as the CLI takes it: `public/NAME` becomes a path. */
 export const imageArgument = (name: string | undefined) => name?.replace(/^public\//, "tenants/public/images/");
 
@@ -91,8 +88,8 @@ export const networkFlags = ({ none, name, securityGroups = [], publicIp }: NonN
 
 /** Returns the command for a request that `toLaunch` has built. */
 export const launchCommand = (name: string, launch: Launch, scope: Scope) =>
-  command(
-    "rempart",
+  cliIn(
+    scope,
     "run",
     name,
     ...BOOT_SOURCES.map((source) => flag(SOURCES[source], source === "image" ? imageArgument(launch.image) : launch[source])),
@@ -106,7 +103,6 @@ export const launchCommand = (name: string, launch: Launch, scope: Scope) =>
     Boolean(launch.userData) && "--user-data=user-data",
     launch.deletionProtection && "--protect",
     launch.createWorkspace && "--create-workspace",
-    ...scopeFlags(scope),
   );
 
 /** What the instance's page shows once after a launch in this tab, by instance. The password exists nowhere else. */

@@ -8,7 +8,7 @@ import type { Instance, NetworkOptions, Nic } from "../../api/resource";
 import { runWorkflow, workflowRequest } from "../../api/workflow";
 import { NameSelect } from "../../components/choices";
 import { nameColumn } from "../../components/columns";
-import { command, scopeFlags } from "../../components/commands";
+import { cliIn } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
 import { Checkbox } from "../../components/field";
 import { ResourceTable } from "../../components/listing";
@@ -60,7 +60,7 @@ function AttachNic({ view, scope }: { view: Instance; scope: Scope }) {
       confirm={t.attach}
       requires={writePermission(ref)}
       snippets={{
-        rempart: command("rempart", "nic", "attach", name, ...(nic ? [nic] : networkFlags(options)), ...scopeFlags(scope)),
+        rempart: cliIn(scope, "nic", "attach", name, ...(nic ? [nic] : networkFlags(options))),
         requests: [request],
       }}
       onOpen={() => setNic("")}
@@ -109,7 +109,7 @@ function DetachNic({ view, nic }: { view: Instance; nic: string }) {
       title={t.detachTitle(nic, name)}
       confirm={t.detach}
       requires={writePermission(ref)}
-      snippets={{ rempart: command("rempart", "nic", "detach", name, nic, ...scopeFlags(view.metadata)), requests: [request] }}
+      snippets={{ rempart: cliIn(view.metadata, "nic", "detach", name, nic), requests: [request] }}
       task={() => runWorkflow(request)}
     >
       <p>{t.detachNicHint}</p>

@@ -4,14 +4,14 @@ import { useEffect, useState } from "preact/hooks";
 import { writePermission } from "../../api/dry-run";
 import type { Image, Instance } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
-import { command, scopeFlags } from "../../components/commands";
+import { cliIn, flag } from "../../components/commands";
 import { Select, TextArea } from "../../components/field";
 import { deletionBlocker } from "../../components/resource";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 import { imageName, listImages } from "./catalogue";
 import { KeyFields, NO_KEYS, keyFlags, keyOptions, privateKeyError } from "./keys";
-import { flag, imageArgument } from "./launch";
+import { imageArgument } from "./launch";
 
 export function Rebuild({ view }: { view: Instance }) {
   const { name, ref, tenant = "" } = view.metadata;
@@ -32,7 +32,7 @@ export function Rebuild({ view }: { view: Instance }) {
       requires={writePermission(ref)}
       disabledReason={keyError}
       request={keyError ? undefined : workflowRequest(ref, "rebuild", body)}
-      equivalents={() => ({ rempart: command("rempart", "rebuild", name, ...flags, ...scopeFlags(view.metadata)) })}
+      equivalents={() => ({ rempart: cliIn(view.metadata, "rebuild", name, ...flags) })}
       onOpen={() => (setImage(""), setKeys(NO_KEYS), setUserData(""))}
     >
       <p>{t.rebuildHint}</p>

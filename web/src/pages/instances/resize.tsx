@@ -6,7 +6,7 @@ import { actionPath, nameOf, skusOf } from "../../api/path";
 import type { Instance, Sku, Usages } from "../../api/resource";
 import { runWorkflow, workflowRequest } from "../../api/workflow";
 import { DialogButton } from "../../components/dialog";
-import { command, scopeFlags } from "../../components/commands";
+import { cliIn } from "../../components/commands";
 import { t } from "../../locales/tenant";
 import { useUsage } from "../quota";
 import { Sizes, smallestFirst } from "./sizes";
@@ -28,7 +28,7 @@ export function Resize({ view, size }: { view: Instance; size: Sku | undefined }
       confirm={t.resize}
       disabledReason={sku === now ? t.sameSize : undefined}
       snippets={{
-        rempart: command("rempart", "resize", name, "--sku", sku, ...scopeFlags(view.metadata)),
+        rempart: cliIn(view.metadata, "resize", name, "--sku", sku),
         requests: [request],
         terraform: `sku_ref = "skus/${sku}"  # rempart_instance.${name}`,
       }}

@@ -6,13 +6,13 @@ import { collection, skusOf } from "../../api/path";
 import type { Backup, Restore } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { NameSelect, useNames } from "../../components/choices";
-import { command, scopeFlags } from "../../components/commands";
+import { cliIn, flag } from "../../components/commands";
 import { Checkbox, NameField, Select } from "../../components/field";
 import { navigate } from "../../components/router";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 import { createInstancePermission } from "./actions";
-import { flag, networkFlags } from "./launch";
+import { networkFlags } from "./launch";
 
 export function RestoreInstance({ view, blocked }: { view: Backup; blocked: string | false }) {
   const { name: backup, tenant = "", workspace: origin = "" } = view.metadata;
@@ -51,7 +51,7 @@ export function RestoreInstance({ view, blocked }: { view: Backup; blocked: stri
       requires={createInstancePermission({ tenant, workspace: origin })}
       request={isNamed ? workflowRequest(`${collection("instances", scope)}/${name}`, "restore", body) : undefined}
       equivalents={() => ({
-        rempart: command("rempart", "backup", "restore", backup, name, ...flags, ...scopeFlags(view.metadata)),
+        rempart: cliIn(view.metadata, "backup", "restore", backup, name, ...flags),
       })}
       onOpen={() => (setName(undefined), setOpenings(openings + 1))}
       onDone={() => navigate(`/t/${tenant}/w/${workspace}/instances/${name}`)}

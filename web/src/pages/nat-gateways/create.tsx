@@ -6,14 +6,13 @@ import { collection, type Scope } from "../../api/path";
 import type { CreateNatGateway, PublicIp } from "../../api/resource";
 import { DEFAULT_NETWORK, workflowRequest } from "../../api/workflow";
 import { NameChoices, NameSelect, useNames } from "../../components/choices";
-import { command, scopeFlags } from "../../components/commands";
+import { cliIn, flag } from "../../components/commands";
 import { NameField, Select } from "../../components/field";
 import { pageUrl } from "../../components/page-link";
 import { ResourcePicker } from "../../components/resource-picker";
 import { navigate } from "../../components/router";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/routing";
-import { flag } from "../instances/launch";
 import { RemainingQuota } from "../quota";
 
 const flagsOf = ({ network, subnets, publicIp, securityGroup }: CreateNatGateway) => [
@@ -48,7 +47,7 @@ export function CreateGateway({ scope }: { scope: Scope }) {
       requires={createPermission(gateways)}
       disabledReason={name ? undefined : t.enterName}
       request={name ? workflowRequest(ref, "create-nat-gateway", body) : undefined}
-      equivalents={() => ({ rempart: command("rempart", "nat-gateway", "create", name, ...flagsOf(body), ...scopeFlags(scope)) })}
+      equivalents={() => ({ rempart: cliIn(scope, "nat-gateway", "create", name, ...flagsOf(body)) })}
       onDone={() => navigate(pageUrl(ref))}
     >
       <NameField label={t.name} value={name} onValue={setName} />

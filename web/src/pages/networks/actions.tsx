@@ -7,12 +7,11 @@ import type { Network } from "../../api/resource";
 import { runWorkflow, workflowRequest } from "../../api/workflow";
 import { NameSelect } from "../../components/choices";
 import { DialogButton } from "../../components/dialog";
-import { command, scopeFlags } from "../../components/commands";
+import { cliIn, flag } from "../../components/commands";
 import { NameField, TextField } from "../../components/field";
 import { deletionBlocker } from "../../components/resource";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
-import { flag } from "../instances/launch";
 
 export function NewNetwork({ scope }: { scope: Scope }) {
   const [name, setName] = useState("");
@@ -28,7 +27,7 @@ export function NewNetwork({ scope }: { scope: Scope }) {
       confirm={t.create}
       requires={createPermission(networks)}
       snippets={{
-        rempart: command("rempart", "create", "network", shown, flag("--cidr", cidr), flag("--sku", sku), ...scopeFlags(scope)),
+        rempart: cliIn(scope, "create", "network", shown, flag("--cidr", cidr), flag("--sku", sku)),
         requests: [request],
       }}
       task={() => runWorkflow(request)}
@@ -58,7 +57,7 @@ export function RemoveNetwork({ view }: { view: Network }) {
       danger
       requires={deletePermission(ref)}
       request={workflowRequest(ref, "delete", {})}
-      equivalents={() => ({ rempart: command("rempart", "delete", "network", name, ...scopeFlags(view.metadata)) })}
+      equivalents={() => ({ rempart: cliIn(view.metadata, "delete", "network", name) })}
     >
       <p>{t.deleteNetworkHint}</p>
     </WorkflowButton>

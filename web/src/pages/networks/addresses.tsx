@@ -7,7 +7,7 @@ import type { Instance, PublicIp } from "../../api/resource";
 import { runWorkflow, workflowRequest } from "../../api/workflow";
 import { actionsColumn, createdColumn, nameColumn, stateColumn } from "../../components/columns";
 import { DialogButton } from "../../components/dialog";
-import { command, scopeFlags } from "../../components/commands";
+import { cliIn } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { asText } from "../../components/draft";
 import { Select, NameField } from "../../components/field";
@@ -68,17 +68,7 @@ function NewAddress({ tenant, workspace }: { tenant: string; workspace: string |
       title={t.createPublicIp}
       resource={{ ref, body }}
       read={(name, spec) => (setName(name), setVersion(asText(spec.version)))}
-      rempart={command(
-        "rempart",
-        "create",
-        "public-ip",
-        name || "web",
-        version === "IPv6" && "--ipv6",
-        "-t",
-        tenant,
-        "-w",
-        workspace,
-      )}
+      rempart={cliIn({ tenant, workspace }, "create", "public-ip", name || "web", version === "IPv6" && "--ipv6")}
     >
       <NameField label={t.name} value={name} onValue={setName} />
       <Select
@@ -105,7 +95,7 @@ function moveProps(view: PublicIp, instance?: string) {
     kind: "quiet" as const,
     blocked: deletedAt ? t.errors.deleting : gatewayBlocker(view),
     requires: createPermission(collection("nics", { tenant, workspace })),
-    snippets: { rempart: command("rempart", "public-ip", ...action, ...scopeFlags(metadata)), requests: [request] },
+    snippets: { rempart: cliIn(metadata, "public-ip", ...action), requests: [request] },
     task: () => runWorkflow(request),
   };
 }

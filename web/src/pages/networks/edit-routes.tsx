@@ -6,12 +6,11 @@ import { writePermission } from "../../api/dry-run";
 import { collection, nameOf, resolve, siblings, type Scope } from "../../api/path";
 import type { Route, RoutingTable } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
-import { command, scopeFlags } from "../../components/commands";
+import { command, flag, scopeFlags } from "../../components/commands";
 import { Select, TextField } from "../../components/field";
 import { ResourcePicker } from "../../components/resource-picker";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/routing";
-import { flag } from "../instances/launch";
 
 /** Returns the label of each type of target. Resources are keyed by their collection. */
 const targetTypes = () => ({

@@ -6,7 +6,7 @@ import { collection } from "../../api/path";
 import type { Body, EffectiveRule, Protocol, SecurityGroupRuleSpec as Rule, SecurityGroup } from "../../api/resource";
 import { actionsColumn, nameColumn } from "../../components/columns";
 import { DialogButton } from "../../components/dialog";
-import { command, writeSnippets } from "../../components/commands";
+import { cliIn, writeSnippets } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { Checkbox, Select, NameField, TextField } from "../../components/field";
 import { ListFrame } from "../../components/list-frame";
@@ -135,7 +135,7 @@ function NewGroup({ tenant, workspace }: { tenant: string; workspace: string | u
       title={t.createSecurityGroup}
       resource={{ ref, body }}
       read={setName}
-      rempart={command("rempart", "create", "security-group", name || "web", "-t", tenant, "-w", workspace)}
+      rempart={cliIn({ tenant, workspace }, "create", "security-group", name || "web")}
     >
       <NameField label={t.name} value={name} onValue={setName} hint={t.createSecurityGroupHint} />
     </CreateButton>

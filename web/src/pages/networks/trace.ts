@@ -1,7 +1,7 @@
 // Builds trace requests for a connection from an instance, or from an external address to an instance.
 
 import { collection, explainPath, type Scope } from "../../api/path";
-import { command, type Snippets } from "../../components/commands";
+import { cliIn, type Snippets } from "../../components/commands";
 
 export interface Connection {
   from: string;
@@ -27,7 +27,7 @@ export const traceSnippets = (scope: Scope, all: readonly Connection[]): Snippet
   rempart: all
     .map(({ from, to, protocol, port }) => {
       const args = [from, to, protocol !== "icmp" && port, "--protocol", protocol];
-      return command("rempart", "net", "trace", ...args, "-t", scope.tenant, "-w", scope.workspace);
+      return cliIn(scope, "net", "trace", ...args);
     })
     .join("\n"),
   requests: all.map((item) => ({ method: "GET", path: tracePath(scope, item) })),
