@@ -153,6 +153,13 @@ export async function create(ref: string, body: Body): Promise<void> {
 export const remove = (ref: string, version?: number) =>
   call<void>({ method: "DELETE", path: apiPath(ref), headers: versionHeader(version) });
 
+/** Builds the request for an action on a resource, such as `cordon`. */
+export const actionRequest = (ref: string, action: string, body?: unknown): Request => ({
+  method: "POST",
+  path: `${apiPath(ref)}/${action}`,
+  body,
+});
+
 export const post = (path: string, body?: unknown) => call<void>({ method: "POST", path, body });
 
 const versionHeader = (version: number | undefined): Record<string, string> =>

@@ -2,7 +2,7 @@
 
 import { Problem, get, put } from "./call";
 import { apiPath } from "./path";
-import type { Body } from "./resource";
+import type { Body, Resource } from "./resource";
 
 /** Applies `edit` to the latest version of a resource, retrying after concurrent changes. */
 export async function change<R extends { metadata: { resourceVersion?: number } }>(
@@ -42,6 +42,10 @@ export function bodyOf<Spec>({
     spec: spec as Body["spec"],
   };
 }
+
+/** Returns the body that changes some fields of a resource's spec and keeps everything else. */
+export const withSpec = <Spec>(view: Resource<Spec, unknown>, changes: Partial<Record<keyof Spec, unknown>>) =>
+  bodyOf({ ...view, spec: { ...view.spec, ...changes } });
 
 export type Difference = readonly [path: string, base: unknown, theirs: unknown];
 

@@ -119,7 +119,7 @@ export const createSnippets = (...all: ResourceWrite[]): Required<Snippets> => (
 });
 
 /** Returns the snippets that replace a resource. */
-export const writeSnippets = (kind: string, ref: string, body: Body): Snippets => ({
+export const writeSnippets = (kind: string, ref: string, body: Body): Required<Snippets> => ({
   rempart: applyCommand(kind, ref, body),
   requests: [{ method: "PUT", path: apiPath(ref), body }],
   terraform: terraform(typeOf(kind), ref, body),

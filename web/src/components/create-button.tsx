@@ -1,17 +1,16 @@
 // A dialog that creates one resource.
 
-import type { ComponentProps } from "preact";
 import { create } from "../api/call";
 import { checkFields } from "../api/dry-run";
 import { metadataOf, siblings } from "../api/path";
 import type { Manifest, ResourceWrite } from "../api/resource";
 import { t } from "../locales";
-import { DialogButton } from "./dialog";
+import { DialogButton, type DialogButtonProps } from "./dialog";
 import { createSnippets } from "./commands";
 import { useDraft } from "./draft";
 
 interface Props extends Pick<
-  ComponentProps<typeof DialogButton>,
+  DialogButtonProps,
   "label" | "kind" | "title" | "blocked" | "disabledReason" | "onOpen" | "children"
 > {
   /** The resource as described by the form fields. */

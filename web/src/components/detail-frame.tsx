@@ -2,20 +2,17 @@
 
 import type { ComponentChildren, ComponentType } from "preact";
 import { DECLARATIONS } from "rempart-api/declarations";
-import { deletePermission } from "../api/dry-run";
 import { collectionOfKind, type Scope } from "../api/path";
 import type { MenuKind, Resource } from "../api/resource";
 import { useResource } from "../api/watch";
-import { workflowRequest } from "../api/workflow";
 import { t } from "../locales";
 import { kindTitle } from "../locales/kinds";
 import { ErrorNotice } from "./button";
-import { cliIn } from "./commands";
 import { listUrl } from "./page-link";
-import { DeleteButton, ResourceLink, deletionBlocker } from "./resource";
+import { DeleteButton, ResourceLink } from "./resource";
 import { navigate, type Page } from "./router";
 import { Explanation, State } from "./state";
-import { WorkflowButton } from "./workflow";
+import { DeleteWithParts } from "./workflow";
 
 type Any = Resource<unknown>;
 export type DetailProps<R> = { view: R; scope: Scope };
@@ -78,26 +75,15 @@ interface DeleteProps {
 
 /** Deletes the page's resource, with its parts if its kind owns any, and returns to the list. */
 export function DeleteAction({ view, hint, notice, words }: DeleteProps) {
-  const { name, ref } = view.metadata;
+  const { name } = view.metadata;
   const kind = view.metadata.kind as MenuKind;
   const { word, ownsParts } = DECLARATIONS[kind];
   const common = { typed: name, onDone: () => navigate(listUrl(kind, view.metadata)) };
   if (!ownsParts) return <DeleteButton {...common} view={view} isProminent hint={hint} />;
   return (
-    <WorkflowButton
-      {...common}
-      label={t.delete}
-      kind="danger"
-      danger
-      blocked={deletionBlocker(view)}
-      title={t.deleteTitle(name)}
-      confirm={t.delete}
-      requires={deletePermission(ref)}
-      request={workflowRequest(ref, "delete", {})}
-      equivalents={() => ({ rempart: cliIn(view.metadata, ...(words ?? ["delete", word]), name) })}
-    >
+    <DeleteWithParts {...common} view={view} kind="danger" words={words ?? ["delete", word]}>
       <p>{hint}</p>
       {notice}
-    </WorkflowButton>
+    </DeleteWithParts>
   );
 }

@@ -148,15 +148,13 @@ function permissionOf(snippets: Snippets | undefined): RequiredPermission | unde
   return first?.headers?.["if-none-match"] ? { method: "PUT", path: siblings(first.path) } : first;
 }
 
-/** A button that opens a confirmation dialog. */
-export function DialogButton({
-  label,
-  kind,
-  blocked,
-  requires,
-  ...props
-}: Omit<DialogProps, "onClose"> & {
-  label: ComponentChildren;
+export interface DialogButtonProps extends Omit<DialogProps, "title" | "confirm" | "onClose"> {
+  /** The text of the button, and the default for `title` and `confirm`. */
+  label: string;
+  title?: string;
+  confirm?: string;
+  /** A sign that replaces the label, except for screen readers. */
+  symbol?: string;
   kind?: ButtonProps["kind"];
   /** The required permission, if it differs from that of the first request. */
   requires?: RequiredPermission | undefined;
@@ -166,7 +164,10 @@ export function DialogButton({
   onDone?: (() => void) | undefined;
   /** Called on closing, whether or not the action was carried out. */
   onClosed?: () => void;
-}) {
+}
+
+/** A button that opens a confirmation dialog. */
+export function DialogButton({ label, symbol, kind, blocked, requires, ...props }: DialogButtonProps) {
   const [open, setOpen] = useState(false);
   const closed = (done: boolean) => {
     setOpen(false);
@@ -184,9 +185,10 @@ export function DialogButton({
         kind={kind}
         onClick={() => (props.onOpen?.(), setOpen(true))}
       >
-        {label}
+        {symbol && <span aria-hidden="true">{symbol}</span>}
+        {symbol ? <span class="visually-hidden">{label}</span> : label}
       </Button>
-      {open && <Dialog {...props} onClose={closed} />}
+      {open && <Dialog title={label} confirm={label} {...props} onClose={closed} />}
     </>
   );
 }

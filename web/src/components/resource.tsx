@@ -1,13 +1,13 @@
 // Components for resources of any kind: a link to the YAML editor and a delete button.
 
-import type { ComponentChildren, ComponentProps } from "preact";
+import type { ComponentChildren } from "preact";
 import { remove } from "../api/call";
 import { managedReason } from "../api/managed";
 import { apiPath } from "../api/path";
 import { isProtected } from "../api/protection";
 import type { Resource } from "../api/resource";
 import { t } from "../locales";
-import { DialogButton } from "./dialog";
+import { DialogButton, type DialogButtonProps } from "./dialog";
 import { cliIn, terraformDestroy } from "./commands";
 
 interface ResourceLinkProps {
@@ -24,7 +24,7 @@ export function ResourceLink({ view: { metadata }, children }: ResourceLinkProps
 export const deletionBlocker = (view: Resource<unknown, unknown>) =>
   view.metadata.deletedAt ? t.errors.deleting : isProtected(view) ? t.errors.isProtected : managedReason(view);
 
-interface DeleteButton extends Partial<Pick<ComponentProps<typeof DialogButton>, "blocked" | "title" | "typed" | "onDone">> {
+interface DeleteButton extends Partial<Pick<DialogButtonProps, "blocked" | "title" | "typed" | "onDone">> {
   view: Resource<unknown, unknown>;
   /** The kind as the CLI names it, if that differs from the API. */
   kind?: string;
@@ -43,7 +43,6 @@ export function DeleteButton({ view, kind = view.metadata.kind, blocked, isPromi
       danger
       blocked={deletionBlocker(view) ?? blocked}
       title={t.deleteTitle(name)}
-      confirm={t.delete}
       snippets={{
         rempart: cliIn(view.metadata, "delete", kind, name),
         requests: [{ method: "DELETE", path: apiPath(ref) }],

@@ -1,18 +1,19 @@
 // A dialog that shows a workflow's dry run, and carries out exactly that plan.
 
-import type { ComponentChildren, ComponentProps } from "preact";
+import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { Request } from "../api/call";
-import type { RequiredPermission } from "../api/dry-run";
+import { deletePermission, type RequiredPermission } from "../api/dry-run";
 import { metadataOf } from "../api/path";
-import type { Plan, PlannedChange } from "../api/resource";
+import type { Plan, PlannedChange, Resource } from "../api/resource";
 import { useTick } from "../api/tick";
-import { isPlanChanged, planWorkflow, runWorkflow } from "../api/workflow";
+import { isPlanChanged, planWorkflow, runWorkflow, workflowRequest } from "../api/workflow";
 import { t } from "../locales";
 import { kindLabel } from "../locales/kinds";
 import { ErrorNotice } from "./button";
-import type { Snippets } from "./commands";
-import { DialogButton, errorMessage } from "./dialog";
+import { cliIn, type Snippets } from "./commands";
+import { DialogButton, errorMessage, type DialogButtonProps } from "./dialog";
+import { deletionBlocker } from "./resource";
 import { Warnings } from "./warnings";
 
 export interface Preview {
@@ -72,7 +73,7 @@ export const ChangeList = ({ plan }: Pick<Preview, "plan">) => (
   </ul>
 );
 
-type Props = Omit<ComponentProps<typeof DialogButton>, "task" | "snippets" | "requires" | "onClosed"> & {
+export type WorkflowButtonProps = Omit<DialogButtonProps, "task" | "snippets" | "requires" | "onClosed"> & {
   /** The workflow's request, or `undefined` while the form is incomplete. */
   request: Request | undefined;
   /** The request for the snippets, if `request` has values that must not be shown. */
@@ -85,7 +86,14 @@ type Props = Omit<ComponentProps<typeof DialogButton>, "task" | "snippets" | "re
   renderPlan?: (preview: Preview) => ComponentChildren;
 };
 
-export function WorkflowButton({ request, shownRequest, equivalents, renderPlan = ChangeList, children, ...props }: Props) {
+export function WorkflowButton({
+  request,
+  shownRequest,
+  equivalents,
+  renderPlan = ChangeList,
+  children,
+  ...props
+}: WorkflowButtonProps) {
   const [isOpen, setOpen] = useState(false);
   const { reload, ...preview } = usePreview(isOpen ? request : undefined);
   const { plan, problem, isLoading } = preview;
@@ -109,5 +117,29 @@ export function WorkflowButton({ request, shownRequest, equivalents, renderPlan 
       <Warnings warnings={plan?.warnings} />
       <ErrorNotice>{problem}</ErrorNotice>
     </DialogButton>
+  );
+}
+
+interface DeleteProps extends Partial<WorkflowButtonProps> {
+  view: Resource<unknown, unknown>;
+  /** The CLI's words, if they are not `delete KIND`. */
+  words?: string[];
+}
+
+/** Deletes a resource together with the parts that it owns. */
+export function DeleteWithParts({ view, words = ["delete", view.metadata.kind], ...props }: DeleteProps) {
+  const { name, ref } = view.metadata;
+  return (
+    <WorkflowButton
+      label={t.delete}
+      kind="quiet"
+      danger
+      blocked={deletionBlocker(view)}
+      title={t.deleteTitle(name)}
+      requires={deletePermission(ref)}
+      request={workflowRequest(ref, "delete", {})}
+      equivalents={() => ({ rempart: cliIn(metadataOf(ref), ...words, name) })}
+      {...props}
+    />
   );
 }

@@ -2,9 +2,10 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { create, find, remove } from "../api/call";
-import { bodyOf, change } from "../api/change";
+import { change, withSpec } from "../api/change";
 import { apiPath, collection, metadataOf, nameOf, resolve, type Scope } from "../api/path";
 import type { Body, Instance, InstanceSpec, Volume, ResourceWrite } from "../api/resource";
+import { ChangeButton } from "../components/action-buttons";
 import { DialogButton } from "../components/dialog";
 import { cliIn, createSnippets, terraform, type Snippets } from "../components/commands";
 import { useNewResource } from "../components/create-button";
@@ -14,15 +15,15 @@ import { t } from "../locales/tenant";
 type Attached = NonNullable<InstanceSpec["dataVolumes"]>;
 
 function withVolumes(view: Instance, edit: (volumes: Attached) => Attached): Body {
-  return bodyOf({ ...view, spec: { ...view.spec, dataVolumes: edit(view.spec.dataVolumes ?? []) } });
+  return withSpec(view, { dataVolumes: edit(view.spec.dataVolumes ?? []) });
 }
 
 const scopeOf = ({ metadata }: Instance): Scope => ({ tenant: metadata.tenant ?? "", workspace: metadata.workspace });
 
-function snippets(view: Instance, action: "attach" | "detach", volume: string, edit: (volumes: Attached) => Attached): Snippets {
+function attachSnippets(view: Instance, volume: string, edit: (volumes: Attached) => Attached): Snippets {
   const { name, ref } = view.metadata;
   return {
-    rempart: cliIn(view.metadata, "volume", action, name, volume),
+    rempart: cliIn(view.metadata, "volume", "attach", name, volume),
     requests: [{ method: "PUT", path: apiPath(ref), body: withVolumes(view, edit) }],
     terraform: terraform("instance", ref, withVolumes(view, edit)),
   };
@@ -66,7 +67,7 @@ export function useNewVolume(
   const { draft, written: volume, snippets: all } = useNewResource(resource, read, createCommand);
   if (found?.metadata.name === instanceName) {
     const more = (volumes: Attached) => [...volumes, { deviceRef: { resource: volume.ref } }];
-    const attached = snippets(found, "attach", nameOf(volume.ref), more);
+    const attached = attachSnippets(found, nameOf(volume.ref), more);
     all.rempart += `\n${attached.rempart}`;
     all.requests = [...all.requests, ...attached.requests];
     all.terraform = createSnippets(volume, { ref: instance, body: withVolumes(found, more) }).terraform;
@@ -84,9 +85,8 @@ export function Attach({ view }: { view: Instance }) {
     <DialogButton
       label={t.attach}
       title={t.attachTitle(view.metadata.name)}
-      confirm={t.attach}
       blocked={view.metadata.deletedAt ? t.errors.deleting : false}
-      snippets={snippets(view, "attach", chosen || "data", (before) => [...before, { deviceRef: { resource: ref } }])}
+      snippets={attachSnippets(view, chosen || "data", (before) => [...before, { deviceRef: { resource: ref } }])}
       task={() => attach(view.metadata.ref, ref)}
     >
       <ResourcePicker<Volume>
@@ -107,15 +107,15 @@ export function Detach({ view, volume }: { view: Instance; volume: string }) {
   const others = (volumes: Attached) =>
     volumes.filter(({ deviceRef }) => resolve(deviceRef, scopeOf(view), "block-storages") !== volume);
   return (
-    <DialogButton
+    <ChangeButton
       label={t.detach}
       kind="quiet"
       title={t.detachTitle(nameOf(volume), view.metadata.name)}
-      confirm={t.detach}
-      snippets={snippets(view, "detach", nameOf(volume), others)}
-      task={() => change<Instance>(view.metadata.ref, (now) => withVolumes(now, others))}
+      view={view}
+      edit={(now) => withVolumes(now, others)}
+      rempart={cliIn(view.metadata, "volume", "detach", view.metadata.name, nameOf(volume))}
     >
       <p>{t.detachHint}</p>
-    </DialogButton>
+    </ChangeButton>
   );
 }

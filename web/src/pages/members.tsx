@@ -130,7 +130,6 @@ function AssignRole({ tenant, roles, workspaces, people, existing }: AssignRoleP
   return (
     <CreateButton
       label={t.assignRole}
-      title={t.assignRole}
       confirm={t.assignRole}
       resource={{ ref, body }}
       read={(_, { subs, roles, scopes }) => {

@@ -21,10 +21,10 @@ import { ResourceLink } from "../components/resource";
 import { navigate, type Params } from "../components/router";
 import { Section } from "../components/section";
 import { Explanation, State, needsAttention } from "../components/state";
+import { DeleteWithParts } from "../components/workflow";
 import { t } from "../locales";
 import { kindLabel } from "../locales/kinds";
 import { createInstancePermission } from "./instances/actions";
-import { RemoveWorkspace } from "./workspace";
 
 /** Limits on the workspaces that this page watches: their number, and their total resources. */
 const [MAX_WATCHED, MAX_RESOURCES] = [15, 3000];
@@ -106,7 +106,9 @@ export function Overview({ params }: { params: Params }) {
               actionsColumn<Workspace>((view) => (
                 <div class="row end">
                   <ResourceLink view={view}>{t.manifest}</ResourceLink>
-                  <RemoveWorkspace view={view} />
+                  <DeleteWithParts view={view} typed={view.metadata.name}>
+                    <p>{t.deleteWorkspaceHint}</p>
+                  </DeleteWithParts>
                 </div>
               )),
             ]}
@@ -185,7 +187,6 @@ function NewWorkspace({ tenant }: { tenant: string }) {
   return (
     <CreateButton
       label={t.createWorkspace}
-      title={t.createWorkspace}
       resource={{ ref: `${collection("workspaces", { tenant })}/${name || "shop"}`, body: { spec: {} } }}
       read={setName}
       rempart={cliIn({ tenant }, "create", "workspace", name || "shop")}

@@ -1,37 +1,35 @@
 // Switches the deletion protection of an instance, a volume or a public IP.
 
 import { useState } from "preact/hooks";
-import { bodyOf, change } from "../api/change";
+import { bodyOf } from "../api/change";
 import { DELETION_PROTECTION, isProtected } from "../api/protection";
 import type { Instance, PublicIp, Volume } from "../api/resource";
-import { cliIn, writeSnippets } from "../components/commands";
-import { DialogButton } from "../components/dialog";
+import { ChangeButton } from "../components/action-buttons";
+import { cliIn } from "../components/commands";
 import { t } from "../locales/tenant";
 
 type Protectable = Instance | Volume | PublicIp;
 
 export function ProtectionButton({ view }: { view: Protectable }) {
-  const { name, kind, ref, deletedAt } = view.metadata;
+  const { name, kind, deletedAt } = view.metadata;
   const opposite = isProtected(view) ? "off" : "on";
   // Fixed on opening, so that a concurrent change does not reverse the meaning of the dialog.
   const [wanted, setWanted] = useState<"on" | "off">(opposite);
   const edit = (now: Protectable) =>
     bodyOf<unknown>({ ...now, extensions: { ...now.extensions, [DELETION_PROTECTION]: wanted } });
   return (
-    <DialogButton
+    <ChangeButton
+      view={view}
       label={t.protectionActions[opposite]}
       kind="quiet"
       blocked={deletedAt ? t.errors.deleting : false}
       title={t.protectionTitles[wanted](name)}
       confirm={t.protectionActions[wanted]}
       onOpen={() => setWanted(opposite)}
-      snippets={{
-        ...writeSnippets(kind, ref, edit(view)),
-        rempart: cliIn(view.metadata, wanted === "on" ? "protect" : "unprotect", kind, name),
-      }}
-      task={() => change(ref, edit)}
+      edit={edit}
+      rempart={cliIn(view.metadata, wanted === "on" ? "protect" : "unprotect", kind, name)}
     >
       <p>{t.protectionHint}</p>
-    </DialogButton>
+    </ChangeButton>
   );
 }

@@ -52,7 +52,6 @@ export function NewRole({ tenant }: { tenant: string }) {
   return (
     <CreateButton
       label={t.createRole}
-      title={t.createRole}
       resource={{ ref: `${collection("roles", { tenant })}/${name || "on-call"}`, body: { spec: { permissions } } }}
       read={(name, spec) => (setName(name), setPermissions(asList(spec.permissions) as Permission[]))}
     >

@@ -113,7 +113,6 @@ function NewSchedule({ scope }: { scope: Scope }) {
   return (
     <CreateButton
       label={t.createSchedule}
-      title={t.createSchedule}
       disabledReason={selectsFrom && !selected.length ? t.emptySelection[selectsFrom] : undefined}
       resource={{ ref, body: { spec } }}
       read={(name, spec) => {

@@ -2,9 +2,10 @@
 
 import { useState } from "preact/hooks";
 import { create } from "../api/call";
-import { bodyOf, change } from "../api/change";
+import { change, withSpec } from "../api/change";
 import { collection } from "../api/path";
 import type { AccountKey, ServiceAccount } from "../api/resource";
+import { ChangeButton } from "../components/action-buttons";
 import { DialogButton } from "../components/dialog";
 import { createSnippets, writeSnippets } from "../components/commands";
 import { NameField } from "../components/field";
@@ -39,7 +40,6 @@ export function NewAccount({ tenant }: { tenant: string }) {
   return (
     <DialogButton
       label={t.createServiceAccount}
-      title={t.createServiceAccount}
       confirm={t.create}
       snippets={createSnippets({ ref, body: body("PUBLIC-KEY") })}
       task={() => issue(`${tenant}-${name}-${kid}`, (x) => create(ref, body(x)))}
@@ -50,7 +50,7 @@ export function NewAccount({ tenant }: { tenant: string }) {
 }
 
 const keysOf = (view: ServiceAccount) => view.spec.keys ?? [];
-const withKeys = (view: ServiceAccount, keys: AccountKey[]) => bodyOf({ ...view, spec: { ...view.spec, keys } });
+const withKeys = (view: ServiceAccount, keys: AccountKey[]) => withSpec(view, { keys });
 
 export function AddKey({ view }: { view: ServiceAccount }) {
   const { tenant, name, ref } = view.metadata;
@@ -72,7 +72,6 @@ export function AddKey({ view }: { view: ServiceAccount }) {
 }
 
 export function Keys({ view }: { view: ServiceAccount }) {
-  const { ref } = view.metadata;
   if (!keysOf(view).length) return <>–</>;
   const without = (kid: string) => (now: ServiceAccount) =>
     withKeys(
@@ -84,17 +83,9 @@ export function Keys({ view }: { view: ServiceAccount }) {
       {keysOf(view).map(({ kid }) => (
         <li key={kid} class="row">
           {kid}
-          <DialogButton
-            label={t.revoke}
-            kind="quiet"
-            danger
-            title={t.revokeKeyTitle(kid)}
-            confirm={t.revoke}
-            snippets={writeSnippets("service-account", ref, without(kid)(view))}
-            task={() => change(ref, without(kid))}
-          >
+          <ChangeButton view={view} label={t.revoke} kind="quiet" danger title={t.revokeKeyTitle(kid)} edit={without(kid)}>
             <p>{t.revokeKeyHint}</p>
-          </DialogButton>
+          </ChangeButton>
         </li>
       ))}
     </ul>

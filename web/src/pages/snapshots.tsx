@@ -1,11 +1,12 @@
 // Lists, creates, restores and copies snapshots.
 
 import { useEffect, useState } from "preact/hooks";
-import { post, get } from "../api/call";
+import { actionRequest, get } from "../api/call";
 import { apiPath, collection, nameOf } from "../api/path";
 import type { Instance, Snapshot, Volume } from "../api/resource";
+import { RequestButton } from "../components/action-buttons";
 import { actionsColumn, nameColumn, stateColumn } from "../components/columns";
-import { DialogButton, errorMessage } from "../components/dialog";
+import { errorMessage } from "../components/dialog";
 import { ErrorNotice } from "../components/button";
 import { cliIn, flag } from "../components/commands";
 import { CreateButton } from "../components/create-button";
@@ -78,24 +79,19 @@ export function TakeSnapshot({ of }: { of: Volume | Instance }) {
 
 function Restore({ view }: { view: Snapshot }) {
   const { name, ref } = view.metadata;
-  const path = `${apiPath(ref)}/restore`;
   return (
-    <DialogButton
+    <RequestButton
       label={t.restore}
       kind="quiet"
       blocked={view.status?.state !== "active" ? t.notReady : false}
       title={t.restoreTitle(name)}
-      confirm={t.restore}
       danger
       typed={name}
-      snippets={{
-        rempart: cliIn(view.metadata, "snapshot", "restore", name),
-        requests: [{ method: "POST", path }],
-      }}
-      task={() => post(path)}
+      request={actionRequest(ref, "restore")}
+      rempart={cliIn(view.metadata, "snapshot", "restore", name)}
     >
       <p>{t.restoreSnapshotHint}</p>
-    </DialogButton>
+    </RequestButton>
   );
 }
 

@@ -36,7 +36,6 @@ function AddKey({ keys }: { keys: string }) {
     <CreateButton
       label={t.addSshKey}
       kind="main"
-      title={t.addSshKey}
       confirm={t.addSshKey}
       disabledReason={privateKeyError(publicKey)}
       resource={{ ref: `${keys}/${name || "laptop"}`, body: { spec: { publicKey: publicKey.trim() } } }}

@@ -1,9 +1,10 @@
 // Lists, creates, extends and deletes the volumes of a workspace.
 
 import { useState } from "preact/hooks";
-import { bodyOf, change } from "../api/change";
-import { apiPath, collection, nameOf, resolve } from "../api/path";
+import { withSpec } from "../api/change";
+import { collection, nameOf, resolve } from "../api/path";
 import type { Instance, Volume } from "../api/resource";
+import { ChangeButton } from "../components/action-buttons";
 import { actionsColumn, nameColumn, stateColumn } from "../components/columns";
 import { DialogButton } from "../components/dialog";
 import { cliIn } from "../components/commands";
@@ -87,7 +88,6 @@ export function NewVolume({ tenant, workspace, instance }: { tenant: string; wor
     <DialogButton
       label={t.createVolume}
       kind={instance ? undefined : "main"}
-      title={t.createVolume}
       confirm={instance ? t.createAndAttach : t.create}
       blocked={Boolean(instance?.metadata.deletedAt) && t.errors.deleting}
       onDone={() => setName("")}
@@ -117,22 +117,19 @@ export function NewVolume({ tenant, workspace, instance }: { tenant: string; wor
 function Extend({ view }: { view: Volume }) {
   const now = view.spec.sizeGB;
   const [size, setSize] = useState(String(now * 2));
-  const { name, tenant = "", workspace, ref } = view.metadata;
-  const grown = (volume: Volume) => bodyOf({ ...volume, spec: { ...volume.spec, sizeGB: Number(size) } });
+  const { name, tenant = "", workspace } = view.metadata;
+  const grown = (volume: Volume) => withSpec(volume, { sizeGB: Number(size) });
   return (
-    <DialogButton
+    <ChangeButton
+      view={view}
       label={t.extend}
       kind="quiet"
       title={t.extendTitle(name)}
-      confirm={t.extend}
       blocked={view.metadata.deletedAt ? t.errors.deleting : false}
       disabledReason={Number(size) > now ? undefined : t.mustBeLarger}
-      snippets={{
-        rempart: cliIn({ tenant, workspace }, "grow", name, size),
-        requests: [{ method: "PUT", path: apiPath(ref), body: grown(view) }],
-        terraform: `size_gb = ${size}  # rempart_block_storage.${name}`,
-      }}
-      task={() => change<Volume>(ref, grown)}
+      edit={grown}
+      rempart={cliIn({ tenant, workspace }, "grow", name, size)}
+      terraform={`size_gb = ${size}  # rempart_block_storage.${name}`}
     >
       <TextField
         label={t.sizeGB}
@@ -146,7 +143,7 @@ function Extend({ view }: { view: Volume }) {
       />
       <RemainingQuota tenant={tenant} wanted={{ storageGB: Number(size) - now }} />
       <VolumeCost tenant={tenant} sku={nameOf(view.spec.skuRef.resource)} sizeGB={Number(size)} />
-    </DialogButton>
+    </ChangeButton>
   );
 }
 

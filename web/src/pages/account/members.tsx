@@ -5,6 +5,7 @@ import { call, type Request } from "../../api/call";
 import { createPermission } from "../../api/dry-run";
 import { collection, membersPath } from "../../api/path";
 import type { MemberInvitation, TenantMember, TenantMemberList } from "../../api/resource";
+import { RequestButton } from "../../components/action-buttons";
 import { NameChoices } from "../../components/choices";
 import { cliIn } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
@@ -46,7 +47,6 @@ function InviteMember({ tenant, blocked, roles, left }: ActionProps & { roles: r
     <DialogButton
       label={t.inviteMember}
       kind="main"
-      title={t.inviteMember}
       confirm={t.invite}
       isSilent
       blocked={blocked || (left === 0 && t.noInvitationsLeft)}
@@ -72,20 +72,19 @@ function RemoveMember({ tenant, blocked, member }: ActionProps & { member: Tenan
   const { subject, displayName = subject, invitationExpiresAt } = member;
   const request: Request = { method: "DELETE", path: `${membersPath(tenant)}?subject=${encodeURIComponent(subject)}` };
   return (
-    <DialogButton
+    <RequestButton
       label={t.removeFromTenant}
       kind="quiet"
       danger
       title={t.removeFromTenantTitle(displayName)}
-      confirm={t.removeFromTenant}
       isSilent
       blocked={blocked}
       requires={createPermission(collection("role-assignments", { tenant }))}
-      snippets={{ rempart: cliIn({ tenant }, "member", "remove", subject), requests: [request] }}
-      task={() => call(request)}
+      request={request}
+      rempart={cliIn({ tenant }, "member", "remove", subject)}
     >
       <p>{invitationExpiresAt ? t.withdrawInvitationHint : t.removeFromTenantHint}</p>
-    </DialogButton>
+    </RequestButton>
   );
 }
 

@@ -56,7 +56,6 @@ function Credentials({ subject }: { subject: string }) {
       danger
       blocked={passkeys.length === 1 && t.lastPasskey}
       title={t.removePasskeyTitle(name)}
-      confirm={t.removePasskey}
       task={() => change({ action: "remove-passkey", id })}
     >
       <p>{t.removePasskeyHint}</p>
@@ -66,7 +65,6 @@ function Credentials({ subject }: { subject: string }) {
   const add = (
     <DialogButton
       label={t.addPasskey}
-      title={t.addPasskey}
       confirm={t.createPasskey}
       onOpen={() => setName("")}
       task={async () => ceremony({ purpose: "add-passkey", confirmation: await confirmAs(subject) }, name)}
@@ -99,7 +97,7 @@ function Credentials({ subject }: { subject: string }) {
       <Section title={t.recoveryCodes}>
         <div class="row">
           {t.codesLeft(recoveryCodes)}
-          <DialogButton label={t.replaceCodes} title={t.replaceCodes} confirm={t.replaceCodes} task={replaceCodes}>
+          <DialogButton label={t.replaceCodes} task={replaceCodes}>
             <p>{t.replaceCodesHint}</p>
             <small>{t.confirmWithPasskey}</small>
           </DialogButton>

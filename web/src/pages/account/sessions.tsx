@@ -21,7 +21,7 @@ function EndSession({ id, device, createdAt }: SessionInfo) {
       if (!hasEnded) throw error;
     });
   return (
-    <DialogButton label={t.endSession} kind="quiet" danger title={t.endSession} confirm={t.endSession} task={end}>
+    <DialogButton label={t.endSession} kind="quiet" danger task={end}>
       <p>
         <b>{device || t.unknownDevice}</b> · {dateTime(createdAt)}
       </p>
@@ -37,8 +37,6 @@ export function Sessions() {
       label={t.endOtherSessions}
       danger
       blocked={now?.items.every(({ current }) => current) && t.noOtherSessions}
-      title={t.endOtherSessions}
-      confirm={t.endOtherSessions}
       task={() => call({ method: "DELETE", path: SESSIONS })}
     >
       <p>{t.endOtherSessionsHint}</p>

@@ -52,7 +52,6 @@ function InviteUser() {
     <DialogButton
       label={t.inviteUser}
       kind="main"
-      title={t.inviteUser}
       confirm={t.invite}
       isSilent
       requires={createPermission(USERS)}
@@ -88,7 +87,6 @@ export function Users() {
           label={label}
           kind="quiet"
           title={`${label} · ${name}`}
-          confirm={label}
           danger={reset}
           {...(reset && { typed: name })}
           isSilent

@@ -1,13 +1,12 @@
 // The workflow `configure`: its equivalent in the CLI, and the dialog that changes a load balancer with it.
 
-import type { ComponentProps } from "preact";
 import { writePermission } from "../../api/dry-run";
 import { metadataOf } from "../../api/path";
 import type { ConfigureBalancer, NetworkLoadBalancer, PortMapping } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { cliIn } from "../../components/commands";
 import { asLines } from "../../components/label-lines";
-import { ChangeList, WorkflowButton } from "../../components/workflow";
+import { ChangeList, WorkflowButton, type WorkflowButtonProps } from "../../components/workflow";
 import { t } from "../../locales/balancers";
 
 const portArgument = ({ port, targetPort, protocol = "tcp" }: PortMapping) =>
@@ -66,7 +65,7 @@ export function configureCommand(ref: string, body: ConfigureBalancer): string {
 }
 
 type Props = Pick<
-  ComponentProps<typeof WorkflowButton>,
+  WorkflowButtonProps,
   "label" | "kind" | "title" | "confirm" | "danger" | "blocked" | "onOpen" | "renderPlan" | "children"
 > & {
   view: NetworkLoadBalancer;

@@ -62,7 +62,6 @@ export function CreateBalancer({ scope, onCreated }: { scope: Scope; onCreated: 
     <WorkflowButton
       label={t.createBalancer}
       kind="main"
-      title={t.createBalancer}
       confirm={t.create}
       requires={createPermission(balancers)}
       disabledReason={missing}

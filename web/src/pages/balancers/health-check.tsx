@@ -118,7 +118,6 @@ export function EditHealthCheck({ view }: { view: NetworkLoadBalancer }) {
     <ConfigureButton
       view={view}
       label={t.editHealthCheck}
-      title={t.editHealthCheck}
       confirm={t.save}
       body={healthCheck && { healthCheck }}
       onOpen={() => (setBefore(stored), setForm(stored))}

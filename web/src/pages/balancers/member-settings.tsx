@@ -84,7 +84,6 @@ export function EditMemberSettings({ view }: { view: NetworkLoadBalancer }) {
     <ConfigureButton
       view={view}
       label={t.editMemberSettings}
-      title={t.editMemberSettings}
       confirm={t.save}
       blocked={!byPort.length && t.noMemberSettings}
       body={Object.keys(body).length ? body : undefined}

@@ -127,8 +127,6 @@ function AddMember({ view, scope }: { view: NetworkLoadBalancer; scope: Scope })
     <ConfigureButton
       view={view}
       label={t.addMember}
-      title={t.addMember}
-      confirm={t.addMember}
       body={name ? { addMembers: [name] } : undefined}
       missing={t.enterName}
       onOpen={() => setName("")}
@@ -154,7 +152,6 @@ const Drain = ({ view, member }: { view: NetworkLoadBalancer; member: Member }) 
     kind="quiet"
     blocked={isByLabel(member) && t.drainByLabel}
     title={t.drainMember(memberName(member))}
-    confirm={t.drain}
     body={{ removeMembers: [memberName(member)] }}
   >
     <p>{t.drainHint}</p>

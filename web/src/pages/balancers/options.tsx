@@ -175,7 +175,6 @@ export function EditOptions({ view, scope }: { view: NetworkLoadBalancer; scope:
     <ConfigureButton
       view={view}
       label={t.editPortOptions}
-      title={t.editPortOptions}
       confirm={t.save}
       blocked={!settings.length && !modes.includes("tcp") && t.noPortOptions}
       body={Object.keys(body).length && !lacksCertificate ? body : undefined}

@@ -117,15 +117,7 @@ function AddPort({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) {
     setOptions({ ...NO_OPTIONS, redirectToHttps: frontends.every(({ port }) => port !== 80) });
   };
   return (
-    <ConfigureButton
-      view={view}
-      label={t.addPort}
-      title={t.addPort}
-      confirm={t.addPort}
-      body={form.port ? body : undefined}
-      missing={t.enterPort}
-      onOpen={reset}
-    >
+    <ConfigureButton view={view} label={t.addPort} body={form.port ? body : undefined} missing={t.enterPort} onOpen={reset}>
       <PortFields label={t.portNumber(frontends.length + 1)} hasTls={Boolean(model.target.tls)} value={form} onValue={setForm} />
       <p>
         {t.portsHint} {t.addPortHint}
@@ -138,15 +130,7 @@ function AddPort({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) {
 }
 
 const RemovePort = ({ view, port }: { view: NetworkLoadBalancer; port: number }) => (
-  <ConfigureButton
-    view={view}
-    label={t.remove}
-    kind="quiet"
-    danger
-    title={t.removePort(port)}
-    confirm={t.remove}
-    body={{ removePorts: [port] }}
-  >
+  <ConfigureButton view={view} label={t.remove} kind="quiet" danger title={t.removePort(port)} body={{ removePorts: [port] }}>
     <p>{t.removePortHint}</p>
   </ConfigureButton>
 );

@@ -27,7 +27,6 @@ export function PublicAddresses({ view, nic }: { view: NetworkLoadBalancer; nic:
         kind="quiet"
         danger={isPublic}
         title={(isPublic ? t.makeInternalTitle : t.makePublicTitle)(view.metadata.name)}
-        confirm={label}
         body={{ publicIp: !isPublic }}
         renderPlan={ChangeList}
       >

@@ -175,8 +175,6 @@ function AddRoute({ view, scope }: Props) {
     <ConfigureButton
       view={view}
       label={t.addRoute}
-      title={t.addRoute}
-      confirm={t.addRoute}
       body={missing ? undefined : { route, addRoute: true, ...routeChange(before, form) }}
       missing={missing}
       onOpen={() => (setHost(""), setPath(""), setBefore(initial), setForm(initial))}
@@ -211,15 +209,7 @@ function EditRoute({ view, scope, route, differsByPort }: Props & { route: Route
 }
 
 const RemoveRoute = ({ view, name }: { view: NetworkLoadBalancer; name: string }) => (
-  <ConfigureButton
-    view={view}
-    label={t.remove}
-    kind="quiet"
-    danger
-    title={t.removeRoute(name)}
-    confirm={t.remove}
-    body={{ removeRoutes: [name] }}
-  >
+  <ConfigureButton view={view} label={t.remove} kind="quiet" danger title={t.removeRoute(name)} body={{ removeRoutes: [name] }}>
     <p>{t.removeRouteHint}</p>
   </ConfigureButton>
 );

@@ -43,7 +43,6 @@ export function MemberLabels({ view }: { view: NetworkLoadBalancer }) {
         view={view}
         label={t.editMemberLabels}
         kind="quiet"
-        title={t.editMemberLabels}
         confirm={t.save}
         body={texts.some((stored) => stored !== text) ? { memberLabels: parseLabels(text) } : undefined}
         onOpen={() => setText(texts[0] ?? "")}
@@ -65,7 +64,6 @@ export function SecurityGroup({ view, scope }: { view: NetworkLoadBalancer; scop
         view={view}
         label={t.editSecurityGroup}
         kind="quiet"
-        title={t.editSecurityGroup}
         confirm={t.save}
         body={group === stored ? undefined : { securityGroup: group }}
         onOpen={() => setGroup(stored)}

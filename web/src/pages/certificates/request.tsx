@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { bodyOf, change } from "../../api/change";
 import { collection, metadataOf, nameOf, type Scope } from "../../api/path";
 import type { Certificate } from "../../api/resource";
+import { ChangeButton } from "../../components/action-buttons";
 import { cliIn, writeSnippets } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { DialogButton } from "../../components/dialog";
@@ -21,11 +22,6 @@ function requestCommand(ref: string, domains: readonly string[]): string {
 
 const withDomains = (view: Certificate, domains: string[]) => bodyOf({ ...view, spec: { domains } });
 
-const updateSnippets = (view: Certificate, domains: string[]) => ({
-  ...writeSnippets("certificate", view.metadata.ref, withDomains(view, domains)),
-  rempart: requestCommand(view.metadata.ref, domains),
-});
-
 export function RequestCertificate({ scope }: { scope: Scope }) {
   const [name, setName] = useState("");
   const [text, setText] = useState("");
@@ -35,7 +31,6 @@ export function RequestCertificate({ scope }: { scope: Scope }) {
     <CreateButton
       label={t.requestCertificate}
       kind="main"
-      title={t.requestCertificate}
       resource={{ ref, body: { spec: { domains } } }}
       read={(name, spec) => (setName(name), setText(asList(spec.domains).map(asText).join("\n")))}
       rempart={requestCommand(ref, domains)}
@@ -54,33 +49,32 @@ export function EditDomains({ view }: { view: Certificate }) {
   const [text, setText] = useState("");
   const domains = parseDomains(text);
   return (
-    <DialogButton
+    <ChangeButton
+      view={view}
       label={t.editDomains}
-      title={t.editDomains}
       confirm={t.save}
       disabledReason={domains.join("\n") === stored ? t.nothingChanged : undefined}
-      snippets={updateSnippets(view, domains)}
-      warnsOf={{ ref: view.metadata.ref, body: withDomains(view, domains) }}
-      task={() => change<Certificate>(view.metadata.ref, (latest) => withDomains(latest, domains))}
       onOpen={() => setText(stored)}
+      edit={(latest) => withDomains(latest, domains)}
+      warns
+      rempart={requestCommand(view.metadata.ref, domains)}
     >
       <DomainsField label={t.domains} hint={t.domainsHint} required value={text} onValue={setText} />
       {view.status.expiresAt && <p class="note">{t.editDomainsHint}</p>}
-    </DialogButton>
+    </ChangeButton>
   );
 }
 
 /** Writes the same spec again, which ends the pause after a failed order. Terraform has no equivalent, because it sees no change. */
 export function RetryOrder({ view }: { view: Certificate }) {
-  const { rempart, requests } = updateSnippets(view, view.spec.domains ?? []);
+  const { domains = [] } = view.spec;
+  const { requests } = writeSnippets("certificate", view.metadata.ref, withDomains(view, domains));
   // A restricted port 80 hides the reason of a failed order, although a private authority may be able to connect.
   const mayHaveFailed = ["CertificateOrderFailed", "ChallengePortClosed"].includes(view.status.conditions?.[0]?.reason ?? "");
   return mayHaveFailed ? (
     <DialogButton
       label={t.retryOrder}
-      title={t.retryOrder}
-      confirm={t.retryOrder}
-      snippets={{ rempart, requests }}
+      snippets={{ rempart: requestCommand(view.metadata.ref, domains), requests }}
       warnsOf={{ ref: view.metadata.ref, body: bodyOf(view) }}
       task={() => change<Certificate>(view.metadata.ref, bodyOf)}
     >

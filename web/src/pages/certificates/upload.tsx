@@ -31,7 +31,6 @@ export function UploadCertificate({ scope, view }: { scope: Scope; view?: Certif
   return (
     <DialogButton
       label={label}
-      title={label}
       confirm={view ? t.save : t.create}
       disabledReason={chain ? fileError : t.selectCertificate}
       snippets={{

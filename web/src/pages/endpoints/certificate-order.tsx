@@ -2,9 +2,9 @@
 
 import { writePermission } from "../../api/dry-run";
 import type { ModelEndpoint } from "../../api/resource";
-import { runWorkflow, workflowRequest } from "../../api/workflow";
+import { workflowRequest } from "../../api/workflow";
+import { RequestButton } from "../../components/action-buttons";
 import { cliIn, flag } from "../../components/commands";
-import { DialogButton } from "../../components/dialog";
 import { t } from "../../locales/endpoints";
 import { ApiMessage } from "../../messages";
 
@@ -40,21 +40,15 @@ export function CertificateOrder({ view }: { view: ModelEndpoint }) {
 /** Sends the same domains again, which ends the pause after a failed order. */
 function RetryOrder({ view: { metadata, spec } }: { view: ModelEndpoint }) {
   const { domains = [] } = spec;
-  const request = workflowRequest(metadata.ref, "serve", { domains });
   const flags = domains.map((domain) => flag("--domain", domain));
   return (
-    <DialogButton
+    <RequestButton
       label={t.retryOrder}
-      title={t.retryOrder}
-      confirm={t.retryOrder}
       requires={writePermission(metadata.ref)}
-      snippets={{
-        rempart: cliIn(metadata, "model", "serve", metadata.name, ...flags),
-        requests: [request],
-      }}
-      task={() => runWorkflow(request)}
+      request={workflowRequest(metadata.ref, "serve", { domains })}
+      rempart={cliIn(metadata, "model", "serve", metadata.name, ...flags)}
     >
       <p>{t.retryOrderHint}</p>
-    </DialogButton>
+    </RequestButton>
   );
 }

@@ -4,6 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { writePermission } from "../../api/dry-run";
 import type { ModelEndpoint } from "../../api/resource";
 import { runWorkflow, workflowRequest } from "../../api/workflow";
+import { RequestButton } from "../../components/action-buttons";
 import { Button } from "../../components/button";
 import { CopyButton, cliIn } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
@@ -109,7 +110,6 @@ function AddKey({ view: { metadata }, keyring }: { view: ModelEndpoint; keyring:
     <DialogButton
       label={t.addApiKey}
       blocked={Boolean(metadata.deletedAt) && t.errors.deleting}
-      title={t.addApiKey}
       confirm={t.create}
       requires={writePermission(metadata.ref)}
       snippets={{
@@ -135,23 +135,18 @@ function AddKey({ view: { metadata }, keyring }: { view: ModelEndpoint; keyring:
 }
 
 function RevokeKey({ view: { metadata }, name }: { view: ModelEndpoint; name: string }) {
-  const request = workflowRequest(metadata.ref, "revoke-key", { name });
   return (
-    <DialogButton
+    <RequestButton
       label={t.revoke}
       kind="quiet"
       danger
       blocked={Boolean(metadata.deletedAt) && t.errors.deleting}
       title={t.revokeApiKeyTitle(name)}
-      confirm={t.revoke}
       requires={writePermission(metadata.ref)}
-      snippets={{
-        rempart: cliIn(metadata, "endpoint", "revoke-key", metadata.name, name),
-        requests: [request],
-      }}
-      task={() => runWorkflow(request)}
+      request={workflowRequest(metadata.ref, "revoke-key", { name })}
+      rempart={cliIn(metadata, "endpoint", "revoke-key", metadata.name, name)}
     >
       <p>{t.revokeApiKeyHint}</p>
-    </DialogButton>
+    </RequestButton>
   );
 }

@@ -87,7 +87,6 @@ function CreateEndpoint({ scope, models }: { scope: Scope; models: readonly Mode
     <WorkflowButton
       label={t.createEndpoint}
       kind="main"
-      title={t.createEndpoint}
       confirm={t.create}
       blocked={models?.length === 0 && t.emptyCatalogue}
       requires={createPermission(endpoints)}

@@ -2,12 +2,13 @@
 
 import { useState } from "preact/hooks";
 import { create, createRequest, get } from "../../api/call";
-import { bodyOf, change } from "../../api/change";
+import { withSpec } from "../../api/change";
 import { createPermission } from "../../api/dry-run";
 import { asName, collection } from "../../api/path";
 import type { Body, Distribution, DistributionList, Image } from "../../api/resource";
+import { ChangeButton } from "../../components/action-buttons";
 import { ErrorNotice } from "../../components/button";
-import { cliIn, terraform, writeSnippets } from "../../components/commands";
+import { cliIn, terraform } from "../../components/commands";
 import { DialogButton, errorMessage } from "../../components/dialog";
 import { NameField, Select, TextField } from "../../components/field";
 import { t } from "../../locales/images";
@@ -60,7 +61,6 @@ export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }
     <DialogButton
       label={t.pullImage}
       kind="main"
-      title={t.pullImage}
       confirm={t.pull}
       requires={createPermission(images)}
       onOpen={load}
@@ -102,28 +102,30 @@ export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }
 
 /** Looks for a new version of a downloaded image now, and changes its schedule. */
 export function Refresh({ view }: { view: Image }) {
-  const { ref, name, tenant = "" } = view.metadata;
+  const { name, tenant = "" } = view.metadata;
   const [interval, chooseInterval] = useState("never");
   const edit = (image: Image) => {
-    const source = { ...image.spec.source, refresh: refreshOf(interval), trigger: `after version ${image.metadata.resourceVersion}` };
-    return bodyOf({ ...image, spec: { ...image.spec, source } });
+    const source = {
+      ...image.spec.source,
+      refresh: refreshOf(interval),
+      trigger: `after version ${image.metadata.resourceVersion}`,
+    };
+    return withSpec(image, { source });
   };
   const label = view.status.state === "error" ? t.retryDownload : t.refreshNow;
   return (
-    <DialogButton
+    <ChangeButton
+      view={view}
       label={label}
       kind="quiet"
       title={`${label} · ${name}`}
-      confirm={label}
       onOpen={() => chooseInterval(view.spec.source?.refresh ?? "never")}
-      snippets={{
-        requests: writeSnippets("image", ref, edit(view)).requests,
-        rempart: cliIn({ tenant }, "image", "pull", name, `--refresh=${interval}`),
-      }}
-      task={() => change<Image>(ref, edit)}
+      edit={edit}
+      rempart={cliIn({ tenant }, "image", "pull", name, `--refresh=${interval}`)}
+      terraform=""
     >
       <p>{t.refreshNowHint(hostOf(view.spec.source?.url))}</p>
       {view.spec.source?.checksum.includes("://") && <RefreshField value={interval} onValue={chooseInterval} />}
-    </DialogButton>
+    </ChangeButton>
   );
 }

@@ -118,8 +118,6 @@ export function Upload({ tenant }: { tenant: string }) {
   return (
     <DialogButton
       label={t.uploadImage}
-      title={t.uploadImage}
-      confirm={t.uploadImage}
       disabledReason={disabledReason}
       requires={createPermission(images)}
       onOpen={() => load(file)}

@@ -1,12 +1,10 @@
 // Deletes an instance with the parts that the user selects. The server's dry run decides which parts are offered, and which must be kept.
 
 import { useState } from "preact/hooks";
-import { deletePermission } from "../../api/dry-run";
 import type { Instance, PlannedChange } from "../../api/resource";
 import { ErrorNotice } from "../../components/button";
 import { useTask } from "../../components/dialog";
-import { deletionBlocker } from "../../components/resource";
-import { ResourceName, WorkflowButton, effectOf, type Preview } from "../../components/workflow";
+import { DeleteWithParts, ResourceName, effectOf, type Preview } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 import { deleteEquivalents, deleteRequest, nicsOf, separateVolumes, volumesOf } from "./actions";
 
@@ -67,16 +65,11 @@ export function Delete({ view, onDone }: { view: Instance; onDone: () => void })
     );
   };
   return (
-    <WorkflowButton
-      label={t.delete}
+    <DeleteWithParts
+      view={view}
       kind="danger"
-      blocked={deletionBlocker(view)}
-      title={t.deleteTitle(name)}
-      confirm={t.delete}
-      danger
       typed={name}
       disabledReason={problem}
-      requires={deletePermission(ref)}
       request={owned && deleteRequest(view, keep)}
       equivalents={(plan) => deleteEquivalents(view, plan)}
       renderPlan={renderPlan}
@@ -85,6 +78,6 @@ export function Delete({ view, onDone }: { view: Instance; onDone: () => void })
     >
       <p>{t.deleteInstanceHint}</p>
       <ErrorNotice>{problem}</ErrorNotice>
-    </WorkflowButton>
+    </DeleteWithParts>
   );
 }

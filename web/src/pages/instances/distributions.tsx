@@ -2,7 +2,7 @@
 
 import { useEffect, useRef, useState } from "preact/hooks";
 import { create, createRequest, find, get } from "../../api/call";
-import { bodyOf, change } from "../../api/change";
+import { change, withSpec } from "../../api/change";
 import { checkPermission, createPermission } from "../../api/dry-run";
 import { apiPath, collection, metadataOf } from "../../api/path";
 import type { DistributionList, Image } from "../../api/resource";
@@ -37,7 +37,7 @@ export async function listPullable(tenant: string, existing: readonly Image[]): 
   });
 }
 
-const pullBody = (image: Image) => bodyOf({ ...image, spec: { ...image.spec, blockStorageRef: undefined } });
+const pullBody = (image: Image) => withSpec(image, { blockStorageRef: undefined });
 
 /** Puts the pull of `image`, if it needs one, before the snippets of a launch. */
 export function withPull(image: Image | undefined, launch: Snippets): Snippets {
@@ -57,7 +57,7 @@ async function startPull(image: Image): Promise<void> {
   if (existing.status.state !== "error") return;
   await change<Image>(ref, (now) => {
     const source = { ...now.spec.source, trigger: `after version ${now.metadata.resourceVersion}` };
-    return bodyOf({ ...now, spec: { ...now.spec, source } });
+    return withSpec(now, { source });
   });
 }
 

@@ -2,13 +2,13 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { Problem, get, listFirstOrEmpty } from "../../api/call";
-import { bodyOf, change } from "../../api/change";
+import { withSpec } from "../../api/change";
 import { managerOf } from "../../api/managed";
 import { apiPath, collection, nameOf, resolve, type Scope } from "../../api/path";
 import type { Nic, SecurityGroup } from "../../api/resource";
 import { DEFAULT_NETWORK } from "../../api/workflow";
-import { DialogButton, errorMessage } from "../../components/dialog";
-import { writeSnippets } from "../../components/commands";
+import { ChangeButton } from "../../components/action-buttons";
+import { errorMessage } from "../../components/dialog";
 import { Checkbox } from "../../components/field";
 import { t } from "../../locales";
 import { AllowedTraffic } from "../networks/rules";
@@ -27,7 +27,7 @@ export function GroupPreview({ scope, name }: { scope: Scope; name: string }) {
 }
 
 export function GroupsOf({ nic }: { nic: Nic }) {
-  const { tenant = "", workspace, name, ref } = nic.metadata;
+  const { tenant = "", workspace, name } = nic.metadata;
   const scope = { tenant, workspace };
   const groupsOf = ({ spec }: Nic) =>
     (spec.securityGroupRefs ?? []).flatMap((item) => resolve(item, scope, "security-groups") ?? []);
@@ -36,8 +36,7 @@ export function GroupsOf({ nic }: { nic: Nic }) {
   const [ticks, setTicks] = useState<Record<string, boolean>>({});
   const wanted = (current: Nic) =>
     [...new Set([...groupsOf(current), ...Object.keys(ticks)])].filter((item) => ticks[item] ?? true);
-  const edit = (current: Nic) =>
-    bodyOf({ ...current, spec: { ...current.spec, securityGroupRefs: wanted(current).map((resource) => ({ resource })) } });
+  const edit = (current: Nic) => withSpec(current, { securityGroupRefs: wanted(current).map((resource) => ({ resource })) });
   const load = () => {
     setTicks({});
     void listFirstOrEmpty(collection("security-groups", scope)).then(
@@ -50,15 +49,15 @@ export function GroupsOf({ nic }: { nic: Nic }) {
   return (
     <dd>
       {names}{" "}
-      <DialogButton
+      <ChangeButton
+        view={nic}
         label={t.edit}
         kind="quiet"
         title={t.securityGroupsOf(name)}
         confirm={t.save}
         onOpen={load}
-        snippets={writeSnippets("nic", ref, edit(nic))}
-        warnsOf={{ ref, body: edit(nic) }}
-        task={() => change<Nic>(ref, edit)}
+        edit={edit}
+        warns
       >
         <p>{t.securityGroupsHint}</p>
         {[...new Set([...groupsOf(nic), ...offered])].sort().map((group) => (
@@ -69,7 +68,7 @@ export function GroupsOf({ nic }: { nic: Nic }) {
             onValue={(ticked) => setTicks({ ...ticks, [group]: ticked })}
           />
         ))}
-      </DialogButton>
+      </ChangeButton>
     </dd>
   );
 }

@@ -1,10 +1,9 @@
 // Shows and edits the labels of an instance.
 
 import { useState } from "preact/hooks";
-import { bodyOf, change, merged } from "../../api/change";
+import { bodyOf, merged } from "../../api/change";
 import type { Instance } from "../../api/resource";
-import { writeSnippets } from "../../components/commands";
-import { DialogButton } from "../../components/dialog";
+import { ChangeButton } from "../../components/action-buttons";
 import { TextArea } from "../../components/field";
 import { asLines, parseLabels, type LabelMap } from "../../components/label-lines";
 import { Chips } from "../../components/values";
@@ -22,18 +21,17 @@ export function Labels({ view, isEditable }: { view: Instance; isEditable: boole
       <Chips texts={asLines(labels)} />
       {!Object.keys(labels).length && t.none}{" "}
       {isEditable && (
-        <DialogButton
+        <ChangeButton
+          view={view}
           label={t.editLabels}
           kind="quiet"
-          title={t.editLabels}
           confirm={t.save}
           onOpen={() => (setOpened(labels), setText(asLines(labels).join("\n")))}
-          snippets={writeSnippets("instance", view.metadata.ref, edit(view))}
-          warnsOf={{ ref: view.metadata.ref, body: edit(view) }}
-          task={() => change(view.metadata.ref, edit)}
+          edit={edit}
+          warns
         >
           <TextArea label={t.labels} rows={5} placeholder="env=prod" hint={t.labelsHint} value={text} onValue={setText} />
-        </DialogButton>
+        </ChangeButton>
       )}
     </dd>
   );

@@ -5,11 +5,11 @@ import { writePermission } from "../../api/dry-run";
 import { managerOf } from "../../api/managed";
 import { collection, metadataOf, resolve, type Scope } from "../../api/path";
 import type { Instance, NetworkOptions, Nic } from "../../api/resource";
-import { runWorkflow, workflowRequest } from "../../api/workflow";
+import { workflowRequest } from "../../api/workflow";
+import { RequestButton } from "../../components/action-buttons";
 import { NameSelect } from "../../components/choices";
 import { nameColumn } from "../../components/columns";
 import { cliIn } from "../../components/commands";
-import { DialogButton } from "../../components/dialog";
 import { Checkbox } from "../../components/field";
 import { ResourceTable } from "../../components/listing";
 import { ResourcePicker } from "../../components/resource-picker";
@@ -51,20 +51,16 @@ function AttachNic({ view, scope }: { view: Instance; scope: Scope }) {
     ...(group && { securityGroups: [group] }),
     ...(publicIp && { publicIp }),
   };
-  const request = workflowRequest(ref, "attach-nic", nic ? { nic } : { network: options });
   return (
-    <DialogButton
+    <RequestButton
       label={t.attachNic}
       blocked={deletedAt ? t.errors.deleting : false}
       title={t.attachNicTitle(name)}
       confirm={t.attach}
       requires={writePermission(ref)}
-      snippets={{
-        rempart: cliIn(scope, "nic", "attach", name, ...(nic ? [nic] : networkFlags(options))),
-        requests: [request],
-      }}
       onOpen={() => setNic("")}
-      task={() => runWorkflow(request)}
+      request={workflowRequest(ref, "attach-nic", nic ? { nic } : { network: options })}
+      rempart={cliIn(scope, "nic", "attach", name, ...(nic ? [nic] : networkFlags(options)))}
     >
       <ResourcePicker<Nic>
         label={t.existingNic}
@@ -94,25 +90,23 @@ function AttachNic({ view, scope }: { view: Instance; scope: Scope }) {
         </>
       )}
       <p>{t.attachNicHint}</p>
-    </DialogButton>
+    </RequestButton>
   );
 }
 
 function DetachNic({ view, nic }: { view: Instance; nic: string }) {
   const { name, ref, deletedAt } = view.metadata;
-  const request = workflowRequest(ref, "detach-nic", { nic });
   return (
-    <DialogButton
+    <RequestButton
       label={t.detach}
       kind="quiet"
       blocked={deletedAt ? t.errors.deleting : view.status.powerState === "on" && t.stopFirst}
       title={t.detachTitle(nic, name)}
-      confirm={t.detach}
       requires={writePermission(ref)}
-      snippets={{ rempart: cliIn(view.metadata, "nic", "detach", name, nic), requests: [request] }}
-      task={() => runWorkflow(request)}
+      request={workflowRequest(ref, "detach-nic", { nic })}
+      rempart={cliIn(view.metadata, "nic", "detach", name, nic)}
     >
       <p>{t.detachNicHint}</p>
-    </DialogButton>
+    </RequestButton>
   );
 }

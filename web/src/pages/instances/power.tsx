@@ -32,7 +32,6 @@ export function PowerButton({ action, view }: { action: "stop" | "restart"; view
       label={t.powerActions[action]}
       blocked={powerDisabledReason(action, view)}
       title={t.powerTitles[action](name)}
-      confirm={t.powerActions[action]}
       snippets={powerSnippets(action, view)}
       task={() => runPowerAction(action, view)}
     >

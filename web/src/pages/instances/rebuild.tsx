@@ -26,7 +26,6 @@ export function Rebuild({ view }: { view: Instance }) {
       label={t.rebuild}
       blocked={deletionBlocker(view)}
       title={t.rebuildTitle(name)}
-      confirm={t.rebuild}
       danger
       typed={name}
       requires={writePermission(ref)}

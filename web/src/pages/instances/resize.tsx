@@ -4,8 +4,8 @@ import { useEffect, useState } from "preact/hooks";
 import { listFirst } from "../../api/call";
 import { actionPath, nameOf, skusOf } from "../../api/path";
 import type { Instance, Sku, Usages } from "../../api/resource";
-import { runWorkflow, workflowRequest } from "../../api/workflow";
-import { DialogButton } from "../../components/dialog";
+import { workflowRequest } from "../../api/workflow";
+import { RequestButton } from "../../components/action-buttons";
 import { cliIn } from "../../components/commands";
 import { t } from "../../locales/tenant";
 import { useUsage } from "../quota";
@@ -17,26 +17,21 @@ export function Resize({ view, size }: { view: Instance; size: Sku | undefined }
   const now = size?.metadata.name ?? nameOf(view.spec.skuRef.resource);
   const [chosen, setSku] = useState<string>();
   const sku = chosen ?? now;
-  const request = workflowRequest(ref, "resize", { sku });
   return (
-    <DialogButton
+    <RequestButton
       label={t.resize}
       kind="quiet"
       blocked={deletedAt ? t.errors.deleting : false}
       requires={{ method: "POST", path: actionPath(ref, "resize") }}
       title={t.resizeTitle(name)}
-      confirm={t.resize}
       disabledReason={sku === now ? t.sameSize : undefined}
-      snippets={{
-        rempart: cliIn(view.metadata, "resize", name, "--sku", sku),
-        requests: [request],
-        terraform: `sku_ref = "skus/${sku}"  # rempart_instance.${name}`,
-      }}
-      task={() => runWorkflow(request)}
+      request={workflowRequest(ref, "resize", { sku })}
+      rempart={cliIn(view.metadata, "resize", name, "--sku", sku)}
+      terraform={`sku_ref = "skus/${sku}"  # rempart_instance.${name}`}
     >
       <SizeOptions tenant={tenant} now={now} value={sku} onValue={setSku} />
       {view.status.powerState === "on" && <p>{t.resizeRunningHint}</p>}
-    </DialogButton>
+    </RequestButton>
   );
 }
 

@@ -42,7 +42,6 @@ export function CreateGateway({ scope }: { scope: Scope }) {
     <WorkflowButton
       label={t.createGateway}
       kind="main"
-      title={t.createGateway}
       confirm={t.create}
       requires={createPermission(gateways)}
       disabledReason={name ? undefined : t.enterName}

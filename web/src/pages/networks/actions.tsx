@@ -1,16 +1,15 @@
 // Creates and deletes a network with its subnet, route table and internet gateway.
 
 import { useState } from "preact/hooks";
-import { createPermission, deletePermission } from "../../api/dry-run";
+import { createPermission } from "../../api/dry-run";
 import { collection, skusOf, type Scope } from "../../api/path";
 import type { Network } from "../../api/resource";
-import { runWorkflow, workflowRequest } from "../../api/workflow";
+import { workflowRequest } from "../../api/workflow";
+import { RequestButton } from "../../components/action-buttons";
 import { NameSelect } from "../../components/choices";
-import { DialogButton } from "../../components/dialog";
 import { cliIn, flag } from "../../components/commands";
 import { NameField, TextField } from "../../components/field";
-import { deletionBlocker } from "../../components/resource";
-import { WorkflowButton } from "../../components/workflow";
+import { DeleteWithParts } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 
 export function NewNetwork({ scope }: { scope: Scope }) {
@@ -19,18 +18,13 @@ export function NewNetwork({ scope }: { scope: Scope }) {
   const [sku, setSku] = useState("");
   const networks = collection("networks", scope);
   const shown = name || "back";
-  const request = workflowRequest(`${networks}/${shown}`, "create-network", { ...(cidr && { cidr }), ...(sku && { sku }) });
   return (
-    <DialogButton
+    <RequestButton
       label={t.createNetwork}
-      title={t.createNetwork}
       confirm={t.create}
       requires={createPermission(networks)}
-      snippets={{
-        rempart: cliIn(scope, "create", "network", shown, flag("--cidr", cidr), flag("--sku", sku)),
-        requests: [request],
-      }}
-      task={() => runWorkflow(request)}
+      request={workflowRequest(`${networks}/${shown}`, "create-network", { ...(cidr && { cidr }), ...(sku && { sku }) })}
+      rempart={cliIn(scope, "create", "network", shown, flag("--cidr", cidr), flag("--sku", sku))}
     >
       <NameField label={t.name} value={name} onValue={setName} hint={t.createNetworkHint} />
       <TextField label={t.ipv4Range} value={cidr} onValue={setCidr} placeholder={t.automatic} hint={t.ipv4RangeHint} />
@@ -41,25 +35,12 @@ export function NewNetwork({ scope }: { scope: Scope }) {
         value={sku}
         onValue={setSku}
       />
-    </DialogButton>
+    </RequestButton>
   );
 }
 
-export function RemoveNetwork({ view }: { view: Network }) {
-  const { name, ref } = view.metadata;
-  return (
-    <WorkflowButton
-      label={t.delete}
-      kind="quiet"
-      blocked={deletionBlocker(view)}
-      title={t.deleteTitle(name)}
-      confirm={t.delete}
-      danger
-      requires={deletePermission(ref)}
-      request={workflowRequest(ref, "delete", {})}
-      equivalents={() => ({ rempart: cliIn(view.metadata, "delete", "network", name) })}
-    >
-      <p>{t.deleteNetworkHint}</p>
-    </WorkflowButton>
-  );
-}
+export const RemoveNetwork = ({ view }: { view: Network }) => (
+  <DeleteWithParts view={view}>
+    <p>{t.deleteNetworkHint}</p>
+  </DeleteWithParts>
+);

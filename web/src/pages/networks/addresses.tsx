@@ -4,9 +4,9 @@ import { useState } from "preact/hooks";
 import { createPermission } from "../../api/dry-run";
 import { collection, metadataOf, resolve } from "../../api/path";
 import type { Instance, PublicIp } from "../../api/resource";
-import { runWorkflow, workflowRequest } from "../../api/workflow";
+import { workflowRequest } from "../../api/workflow";
+import { RequestButton } from "../../components/action-buttons";
 import { actionsColumn, createdColumn, nameColumn, stateColumn } from "../../components/columns";
-import { DialogButton } from "../../components/dialog";
 import { cliIn } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { asText } from "../../components/draft";
@@ -65,7 +65,6 @@ function NewAddress({ tenant, workspace }: { tenant: string; workspace: string |
     <CreateButton
       label={t.createPublicIp}
       kind="main"
-      title={t.createPublicIp}
       resource={{ ref, body }}
       read={(name, spec) => (setName(name), setVersion(asText(spec.version)))}
       rempart={cliIn({ tenant, workspace }, "create", "public-ip", name || "web", version === "IPv6" && "--ipv6")}
@@ -89,14 +88,13 @@ function NewAddress({ tenant, workspace }: { tenant: string; workspace: string |
 function moveProps(view: PublicIp, instance?: string) {
   const { metadata } = view;
   const { tenant = "", workspace, ref, name, deletedAt } = metadata;
-  const request = workflowRequest(ref, "move", instance === undefined ? {} : { instance });
   const action = instance === undefined ? ["detach", name] : ["move", name, "--instance", instance];
   return {
     kind: "quiet" as const,
     blocked: deletedAt ? t.errors.deleting : gatewayBlocker(view),
     requires: createPermission(collection("nics", { tenant, workspace })),
-    snippets: { rempart: cliIn(metadata, "public-ip", ...action), requests: [request] },
-    task: () => runWorkflow(request),
+    request: workflowRequest(ref, "move", instance === undefined ? {} : { instance }),
+    rempart: cliIn(metadata, "public-ip", ...action),
   };
 }
 
@@ -106,11 +104,10 @@ function Move({ view }: { view: PublicIp }) {
   const [instance, setInstance] = useState("");
   const label = attachedTo ? t.move : t.attach;
   return (
-    <DialogButton
+    <RequestButton
       {...moveProps(view, instance || "web-1")}
       label={label}
       title={`${label} ${ipAddress}`}
-      confirm={label}
       onOpen={() => setInstance("")}
     >
       <ResourcePicker<Instance>
@@ -123,15 +120,15 @@ function Move({ view }: { view: PublicIp }) {
         value={instance}
         onValue={setInstance}
       />
-    </DialogButton>
+    </RequestButton>
   );
 }
 
 function Detach({ view }: { view: PublicIp }) {
   return (
-    <DialogButton {...moveProps(view)} label={t.detach} title={`${t.detach} ${view.status.ipAddress}`} confirm={t.detach}>
+    <RequestButton {...moveProps(view)} label={t.detach} title={`${t.detach} ${view.status.ipAddress}`}>
       <p>{t.detachPublicIpHint}</p>
-    </DialogButton>
+    </RequestButton>
   );
 }
 

@@ -1,6 +1,5 @@
 // The dialogs that add, change and remove one route, through the workflow `edit-routes`.
 
-import type { ComponentProps } from "preact";
 import { useState } from "preact/hooks";
 import { writePermission } from "../../api/dry-run";
 import { collection, nameOf, resolve, siblings, type Scope } from "../../api/path";
@@ -9,7 +8,7 @@ import { workflowRequest } from "../../api/workflow";
 import { command, flag, scopeFlags } from "../../components/commands";
 import { Select, TextField } from "../../components/field";
 import { ResourcePicker } from "../../components/resource-picker";
-import { WorkflowButton } from "../../components/workflow";
+import { WorkflowButton, type WorkflowButtonProps } from "../../components/workflow";
 import { t } from "../../locales/routing";
 
 /** Returns the label of each type of target. Resources are keyed by their collection. */
@@ -65,7 +64,7 @@ function TargetFields({ scope, value, onValue }: { scope: Scope; value: Target; 
   );
 }
 
-type EditProps = Omit<ComponentProps<typeof WorkflowButton>, "request" | "requires" | "equivalents"> & {
+type EditProps = Omit<WorkflowButtonProps, "request" | "requires" | "equivalents"> & {
   table: RoutingTable;
   destination: string;
   /** Whether the existing route to the destination is removed first. */
@@ -101,7 +100,6 @@ export function AddRoute({ table, scope }: { table: RoutingTable; scope: Scope }
       via={via}
       label={t.addRoute}
       title={t.addRouteTitle(table.metadata.name)}
-      confirm={t.addRoute}
       disabledReason={destination.trim() && via ? undefined : t.enterRoute}
       onOpen={() => (setDestination(""), setTarget(NO_TARGET))}
     >
@@ -152,7 +150,6 @@ export const RemoveRoute = ({ table, route }: { table: RoutingTable; route: Rout
     kind="quiet"
     danger
     title={t.removeRouteTitle(route.destinationCidrBlock)}
-    confirm={t.remove}
   >
     <p>{t.removeRouteHint}</p>
   </EditButton>

@@ -3,10 +3,10 @@
 import { useState } from "preact/hooks";
 import { managerOf } from "../../api/managed";
 import { collection } from "../../api/path";
-import type { Body, EffectiveRule, Protocol, SecurityGroupRuleSpec as Rule, SecurityGroup } from "../../api/resource";
+import type { EffectiveRule, Protocol, SecurityGroupRuleSpec as Rule, SecurityGroup } from "../../api/resource";
+import { ChangeButton } from "../../components/action-buttons";
 import { actionsColumn, nameColumn } from "../../components/columns";
-import { DialogButton } from "../../components/dialog";
-import { cliIn, writeSnippets } from "../../components/commands";
+import { cliIn } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { Checkbox, Select, NameField, TextField } from "../../components/field";
 import { ListFrame } from "../../components/list-frame";
@@ -15,7 +15,7 @@ import { RowActions } from "../../components/managed";
 import type { Params } from "../../components/router";
 import { DeleteButton } from "../../components/resource";
 import { t } from "../../locales/tenant";
-import { bodyOf, change } from "../../api/change";
+import { withSpec } from "../../api/change";
 import { RuleList, trafficOf } from "./rules";
 
 const EGRESS: Rule = { direction: "egress" };
@@ -43,34 +43,24 @@ export function Groups({ params }: { params: Params }) {
 function Rules({ view, direction }: { view: SecurityGroup; direction: Rule["direction"] }) {
   const without = (index: number) => (now: SecurityGroup) => {
     const removed = JSON.stringify(view.spec.rules?.[index]);
-    return bodyOf({
-      ...now,
-      spec: { ...now.spec, rules: (now.spec.rules ?? []).filter((rule) => JSON.stringify(rule) !== removed) },
-    });
+    return withSpec(now, { rules: (now.spec.rules ?? []).filter((rule) => JSON.stringify(rule) !== removed) });
   };
   const removeButton = (index: number, rule: EffectiveRule) => (
-    <DialogButton
-      label={
-        <>
-          <span aria-hidden="true">×</span>
-          <span class="visually-hidden">{t.deleteRule(trafficOf(rule))}</span>
-        </>
-      }
+    <ChangeButton
+      view={view}
+      label={t.deleteRule(trafficOf(rule))}
+      symbol="×"
       kind="quiet"
       danger
-      title={t.deleteRule(trafficOf(rule))}
       confirm={t.delete}
-      snippets={snippets(view, without(index)(view))}
-      warnsOf={{ ref: view.metadata.ref, body: without(index)(view) }}
-      task={() => change<SecurityGroup>(view.metadata.ref, without(index))}
+      edit={without(index)}
+      warns
     >
       <p>{t.deleteRuleHint}</p>
-    </DialogButton>
+    </ChangeButton>
   );
   return <RuleList groups={[view]} direction={direction} controls={managerOf(view) ? () => null : removeButton} />;
 }
-
-const snippets = (view: SecurityGroup, body: Body) => writeSnippets("security-group", view.metadata.ref, body);
 
 function AddRule({ view }: { view: SecurityGroup }) {
   const [direction, setDirection] = useState<Rule["direction"]>("ingress");
@@ -85,15 +75,14 @@ function AddRule({ view }: { view: SecurityGroup }) {
     ...(hasPorts && !allPorts && { ports: { from: Number(port) } }),
     ...(source && { sourceRef: [{ resource: source }] }),
   };
-  const added = (now: SecurityGroup) => bodyOf({ ...now, spec: { ...now.spec, rules: [...(now.spec.rules ?? []), rule] } });
+  const added = (now: SecurityGroup) => withSpec(now, { rules: [...(now.spec.rules ?? []), rule] });
   return (
-    <DialogButton
+    <ChangeButton
+      view={view}
       label={t.addRule}
       title={t.addRuleTitle(view.metadata.name)}
-      confirm={t.addRule}
       onOpen={() => setAllPorts(false)}
-      snippets={snippets(view, added(view))}
-      task={() => change<SecurityGroup>(view.metadata.ref, added)}
+      edit={added}
     >
       <Select
         label={t.direction}
@@ -120,7 +109,7 @@ function AddRule({ view }: { view: SecurityGroup }) {
       )}
       {hasPorts && <Checkbox label={t.openAllPorts} checked={allPorts} onValue={setAllPorts} />}
       <TextField label={t.peer} value={source} onValue={setSource} placeholder={t.anybody} hint={t.peerHint} />
-    </DialogButton>
+    </ChangeButton>
   );
 }
 
@@ -132,7 +121,6 @@ function NewGroup({ tenant, workspace }: { tenant: string; workspace: string | u
     <CreateButton
       label={t.createSecurityGroup}
       kind="main"
-      title={t.createSecurityGroup}
       resource={{ ref, body }}
       read={setName}
       rempart={cliIn({ tenant, workspace }, "create", "security-group", name || "web")}

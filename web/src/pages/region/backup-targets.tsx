@@ -79,7 +79,6 @@ function NewTarget() {
     <DialogButton
       label={t.createBackupTarget}
       kind="main"
-      title={t.createBackupTarget}
       confirm={t.create}
       snippets={createSnippets({ ref, body: shown })}
       task={() => create(ref, { spec })}

@@ -23,8 +23,6 @@ export function ClusterBackup() {
   return (
     <DialogButton
       label={t.downloadBackup}
-      title={t.downloadBackup}
-      confirm={t.downloadBackup}
       disabledReason={recipients.length ? undefined : t.noRecipient}
       snippets={{
         rempart: command(

@@ -1,8 +1,8 @@
 // The controllers, with their roles and replication progress.
 
-import { post } from "../../api/call";
+import { actionRequest } from "../../api/call";
 import type { Replica } from "../../api/resource";
-import { DialogButton } from "../../components/dialog";
+import { RequestButton } from "../../components/action-buttons";
 import { ErrorNotice } from "../../components/button";
 import { command } from "../../components/commands";
 import { ago, mebibytes, number } from "../../components/format";
@@ -64,20 +64,17 @@ export function Controllers() {
 }
 
 function TransferLeadership({ replica }: { replica: Replica }) {
-  const path = `/providers/rempart.cluster/v1/replicas/${replica.id}/lead`;
-  const blocked =
-    replica.status.role === "leader" ? t.alreadyLeader : replica.status.role !== "voter" ? t.notAVoter : false;
+  const blocked = replica.status.role === "leader" ? t.alreadyLeader : replica.status.role !== "voter" ? t.notAVoter : false;
   return (
-    <DialogButton
+    <RequestButton
       label={t.transferLeadership}
       kind="quiet"
       blocked={blocked}
       title={t.labelled(t.transferLeadership, replica.id)}
-      confirm={t.transferLeadership}
-      snippets={{ rempart: command("rempart", "cluster", "lead", String(replica.id)), requests: [{ method: "POST", path }] }}
-      task={() => post(path)}
+      request={actionRequest(`rempart.cluster/v1/replicas/${replica.id}`, "lead")}
+      rempart={command("rempart", "cluster", "lead", String(replica.id))}
     >
       <p>{t.transferLeadershipHint}</p>
-    </DialogButton>
+    </RequestButton>
   );
 }

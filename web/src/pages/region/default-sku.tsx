@@ -1,10 +1,8 @@
 // The catalogue's column that shows the default SKU, and lets operators choose another.
 
-import { bodyOf, change } from "../../api/change";
-import { apiPath } from "../../api/path";
+import { bodyOf } from "../../api/change";
 import type { AnySku } from "../../api/resource";
-import { DialogButton } from "../../components/dialog";
-import { applyCommand } from "../../components/commands";
+import { ChangeButton } from "../../components/action-buttons";
 import type { Column } from "../../components/listing";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/region";
@@ -17,18 +15,16 @@ export const defaultColumn = (): Column<AnySku> => ({
 });
 
 function SetDefault({ view }: { view: AnySku }) {
-  const { kind, name, ref } = view.metadata;
-  const body = marked(view);
   return (
-    <DialogButton
+    <ChangeButton
+      view={view}
       label={t.setDefault}
       kind="quiet"
-      title={t.setDefaultTitle(name)}
-      confirm={t.setDefault}
-      snippets={{ rempart: applyCommand(kind, ref, body), requests: [{ method: "PUT", path: apiPath(ref), body }] }}
-      task={() => change<AnySku>(ref, marked)}
+      title={t.setDefaultTitle(view.metadata.name)}
+      edit={marked}
+      terraform=""
     >
       <p>{t.setDefaultHint}</p>
-    </DialogButton>
+    </ChangeButton>
   );
 }

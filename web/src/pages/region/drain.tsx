@@ -1,11 +1,10 @@
 // Host drains: the request with its fallback, and the progress and setbacks that the server reports.
 
 import { useState } from "preact/hooks";
-import { post } from "../../api/call";
-import { apiPath } from "../../api/path";
+import { actionRequest } from "../../api/call";
 import type { DrainFallback } from "../../api/resource";
+import { RequestButton } from "../../components/action-buttons";
 import { command } from "../../components/commands";
-import { DialogButton } from "../../components/dialog";
 import { Fact } from "../../components/fact";
 import { Select } from "../../components/field";
 import { ago, number } from "../../components/format";
@@ -49,22 +48,17 @@ interface DrainButtonProps {
 
 export function DrainButton({ host, current, kind, onDone }: DrainButtonProps) {
   const [fallback, setFallback] = useState<DrainFallback>("none");
-  const path = `${apiPath(host.ref)}/drain`;
   const flags = fallback === "none" ? [] : ["--fallback", fallback];
   return (
-    <DialogButton
+    <RequestButton
       label={t.drain}
       kind={kind}
       title={t.labelled(t.drain, host.name)}
-      confirm={t.drain}
       danger={fallback !== "none"}
-      snippets={{
-        rempart: command("rempart", "host", "drain", host.name, ...flags),
-        requests: [{ method: "POST", path, body: { fallback } }],
-      }}
       onOpen={() => setFallback(current?.fallback ?? "none")}
-      task={() => post(path, { fallback })}
       onDone={onDone}
+      request={actionRequest(host.ref, "drain", { fallback })}
+      rempart={command("rempart", "host", "drain", host.name, ...flags)}
     >
       <p>{current ? t.drainAgainHint : t.drainHint}</p>
       <Select
@@ -75,7 +69,7 @@ export function DrainButton({ host, current, kind, onDone }: DrainButtonProps) {
         hint={t.fallbackHints[fallback]}
       />
       <DrainPreview host={host.name} fallback={fallback} />
-    </DialogButton>
+    </RequestButton>
   );
 }
 

@@ -1,9 +1,8 @@
 // The failover of an unreachable host: its fence, the resources that are left on it, and the operator's actions.
 
-import { post } from "../../api/call";
-import { apiPath } from "../../api/path";
+import { actionRequest } from "../../api/call";
+import { RequestButton } from "../../components/action-buttons";
 import { command } from "../../components/commands";
-import { DialogButton } from "../../components/dialog";
 import { Fact } from "../../components/fact";
 import { ago, dateTime, number } from "../../components/format";
 import { Table } from "../../components/listing";
@@ -45,34 +44,29 @@ interface FailoverActionsProps {
 export function FailoverActions({ host, failover, hasBmc }: FailoverActionsProps) {
   const { state, confirmedBy, recovering, remaining } = failover;
   if (state === "lifting") return null;
-  const dialog = (action: keyof typeof t.failoverActions) => {
-    const path = `${apiPath(host.ref)}/${action}`;
-    const label = t.failoverActions[action];
-    return {
-      label,
-      title: t.labelled(label, host.name),
-      confirm: label,
-      danger: true,
-      typed: host.name,
-      snippets: { rempart: command("rempart", "host", action, host.name), requests: [{ method: "POST" as const, path }] },
-      task: () => post(path),
-    };
-  };
+  const dialog = (action: keyof typeof t.failoverActions) => ({
+    label: t.failoverActions[action],
+    title: t.labelled(t.failoverActions[action], host.name),
+    danger: true,
+    typed: host.name,
+    request: actionRequest(host.ref, action),
+    rempart: command("rempart", "host", action, host.name),
+  });
   return (
     <>
       {!confirmedBy && hasBmc && (
-        <DialogButton {...dialog("power-off")}>
+        <RequestButton {...dialog("power-off")}>
           <p>{t.powerOffHint}</p>
-        </DialogButton>
+        </RequestButton>
       )}
       {!confirmedBy && (
-        <DialogButton {...dialog("fence")}>
+        <RequestButton {...dialog("fence")}>
           <p>{t.fenceHint}</p>
           <p class="notice bad">{t.fenceWarning}</p>
-        </DialogButton>
+        </RequestButton>
       )}
       {!recovering && remaining.length > 0 && (
-        <DialogButton {...dialog("recover")} blocked={!confirmedBy && t.fenceFirst}>
+        <RequestButton {...dialog("recover")} blocked={!confirmedBy && t.fenceFirst}>
           <p>{t.recoverHint}</p>
           <Table
             caption={t.dataLoss}
@@ -80,7 +74,7 @@ export function FailoverActions({ host, failover, hasBmc }: FailoverActionsProps
             keyOf={(item) => item.resource}
             columns={[resourceColumn(), { title: t.dataLoss, cell: (item) => <DataLoss item={item} /> }]}
           />
-        </DialogButton>
+        </RequestButton>
       )}
     </>
   );

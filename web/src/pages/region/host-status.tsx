@@ -1,10 +1,9 @@
 // The type of a host, and the parts that the list of hosts and a host's page share.
 
-import { post } from "../../api/call";
-import { apiPath } from "../../api/path";
+import { actionRequest } from "../../api/call";
 import type { HostResources, HostSpec, Resource, Status } from "../../api/resource";
+import { RequestButton } from "../../components/action-buttons";
 import { command } from "../../components/commands";
-import { DialogButton } from "../../components/dialog";
 import { mebibytes } from "../../components/format";
 import { Meter } from "../../components/meter";
 import { Badge, Explanation } from "../../components/state";
@@ -77,18 +76,16 @@ export function Capacity({ status, small }: { status: HostStatus; small?: boolea
 export function Cordon({ view, kind }: { view: Host; kind?: "quiet" }) {
   const { name, ref } = view.metadata;
   const action = view.spec.cordoned ? "uncordon" : "cordon";
-  const path = `${apiPath(ref)}/${action}`;
   return (
-    <DialogButton
+    <RequestButton
       label={t.cordonActions[action]}
       kind={kind}
       title={t.labelled(t.cordonActions[action], name)}
-      confirm={t.cordonActions[action]}
-      snippets={{ rempart: command("rempart", "host", action, name), requests: [{ method: "POST", path }] }}
-      task={() => post(path)}
+      request={actionRequest(ref, action)}
+      rempart={command("rempart", "host", action, name)}
     >
       <p>{t.cordonHints[action]}</p>
       {view.status?.drain && <p>{t.endDrainHint}</p>}
-    </DialogButton>
+    </RequestButton>
   );
 }

@@ -1,13 +1,12 @@
 // The migrations of the region: those in progress first, then the most recent.
 
 import { useState } from "preact/hooks";
-import { post } from "../../api/call";
-import { apiPath } from "../../api/path";
+import { actionRequest } from "../../api/call";
 import type { MigrationSpec, MigrationStatus, Resource } from "../../api/resource";
 import { useWatch } from "../../api/watch";
+import { RequestButton } from "../../components/action-buttons";
 import { Button, ErrorNotice } from "../../components/button";
 import { command } from "../../components/commands";
-import { DialogButton } from "../../components/dialog";
 import { mebibytes } from "../../components/format";
 import { ResourceTable, type Column } from "../../components/listing";
 import { Meter } from "../../components/meter";
@@ -68,18 +67,16 @@ function Progress({ status: { phase, outcome, failure, sentBytes, totalBytes, co
 }
 
 function Cancel({ view: { metadata } }: { view: Migration }) {
-  const path = `${apiPath(metadata.ref)}/cancel`;
   return (
-    <DialogButton
+    <RequestButton
       label={t.cancelMigration}
       kind="quiet"
       title={t.labelled(t.cancelMigration, metadata.name)}
-      confirm={t.cancelMigration}
-      snippets={{ rempart: command("rempart", "migration", "cancel", metadata.name), requests: [{ method: "POST", path }] }}
-      task={() => post(path)}
+      request={actionRequest(metadata.ref, "cancel")}
+      rempart={command("rempart", "migration", "cancel", metadata.name)}
     >
       <p>{t.cancelMigrationHint}</p>
-    </DialogButton>
+    </RequestButton>
   );
 }
 

@@ -36,7 +36,6 @@ function NewPool() {
     <CreateButton
       label={t.createAddressPool}
       kind="main"
-      title={t.createAddressPool}
       resource={{ ref, body }}
       read={(name, spec) => (setName(name), setBlocks(asList(spec.blocks).map(asText).join("\n")))}
     >

@@ -1,12 +1,10 @@
 // Shows and edits the prices in the catalogue.
 
 import { useState } from "preact/hooks";
-import { bodyOf, change } from "../../api/change";
-import { apiPath } from "../../api/path";
+import { bodyOf } from "../../api/change";
 import type { AnySku } from "../../api/resource";
+import { ChangeButton } from "../../components/action-buttons";
 import { actionsColumn } from "../../components/columns";
-import { DialogButton } from "../../components/dialog";
-import { applyCommand } from "../../components/commands";
 import { TextField } from "../../components/field";
 import type { Column } from "../../components/listing";
 import { Badge } from "../../components/state";
@@ -27,7 +25,6 @@ export const priceColumns = (unit: Unit): Column<AnySku>[] => [
 ];
 
 function SetPrice({ view, unit }: { view: AnySku; unit: Unit }) {
-  const { kind, name, ref } = view.metadata;
   const [amount, setAmount] = useState("");
   const [currency, setCurrency] = useState("");
   const begin = () => {
@@ -42,17 +39,15 @@ function SetPrice({ view, unit }: { view: AnySku; unit: Unit }) {
     return bodyOf({ ...now, annotations });
   };
   return (
-    <DialogButton
+    <ChangeButton
+      view={view}
       label={t.setPrice}
       kind="quiet"
-      title={t.priceOf(name)}
+      title={t.priceOf(view.metadata.name)}
       confirm={t.save}
       onOpen={begin}
-      snippets={{
-        rempart: applyCommand(kind, ref, edit(view)),
-        requests: [{ method: "PUT", path: apiPath(ref), body: edit(view) }],
-      }}
-      task={() => change<AnySku>(ref, edit)}
+      edit={edit}
+      terraform=""
     >
       <TextField
         label={t.priceLabels[unit]}
@@ -62,6 +57,6 @@ function SetPrice({ view, unit }: { view: AnySku; unit: Unit }) {
         hint={t.priceHint}
       />
       <TextField label={t.currency} required pattern="[A-Za-z]{3}" value={currency} onValue={setCurrency} hint={t.currencyHint} />
-    </DialogButton>
+    </ChangeButton>
   );
 }

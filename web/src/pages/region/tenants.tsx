@@ -5,9 +5,8 @@ import { QUOTA_ITEMS } from "rempart-api";
 import { tenantRef } from "../../api/path";
 import { MINOR_ITEMS, quotaLabel, usageOf } from "../../api/quota";
 import type { Countable, Tenant } from "../../api/resource";
+import { ChangeButton } from "../../components/action-buttons";
 import { actionsColumn, pageColumn } from "../../components/columns";
-import { DialogButton } from "../../components/dialog";
-import { writeSnippets } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { asList, asText } from "../../components/draft";
 import { Checkbox, NameField, TextField } from "../../components/field";
@@ -16,7 +15,7 @@ import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
 import { Badge, State } from "../../components/state";
 import { t } from "../../locales/region";
-import { bodyOf, change, merged } from "../../api/change";
+import { bodyOf, merged, withSpec } from "../../api/change";
 import { useAccounts, useSubjects } from "../account/subjects";
 
 const MAJOR_ITEMS = QUOTA_ITEMS.map(({ name }) => name).filter((name) => !MINOR_ITEMS.includes(name));
@@ -112,7 +111,6 @@ function NewTenant() {
     <CreateButton
       label={t.createTenant}
       kind="main"
-      title={t.createTenant}
       resource={{ ref, body }}
       disabledReason={owners.disabledReason}
       read={(name, spec) => {
@@ -129,65 +127,61 @@ function NewTenant() {
 }
 
 export function Owners({ view }: { view: Tenant }) {
-  const { name, ref } = view.metadata;
   const owners = useSubjects(t.owners, useAccounts(), true);
   const [opened, setOpened] = useState(view.spec.owners);
   // Apply only this form's additions and removals, so that another operator's concurrent changes are preserved.
-  const edit = (now: Tenant) => bodyOf({ ...now, spec: { ...now.spec, owners: merged(opened, now.spec.owners, owners.subjects) } });
+  const edit = (now: Tenant) => withSpec(now, { owners: merged(opened, now.spec.owners, owners.subjects) });
   return (
-    <DialogButton
+    <ChangeButton
+      view={view}
       label={t.owners}
-      title={t.labelled(t.owners, name)}
+      title={t.labelled(t.owners, view.metadata.name)}
       confirm={t.save}
       onOpen={() => (setOpened(view.spec.owners), owners.setSubjects(view.spec.owners))}
       disabledReason={owners.disabledReason}
-      snippets={writeSnippets("tenant", ref, edit(view))}
-      task={() => change<Tenant>(ref, edit)}
+      edit={edit}
     >
       {owners.field}
-    </DialogButton>
+    </ChangeButton>
   );
 }
 
 export function Quota({ view, kind }: { view: Tenant; kind?: "quiet" }) {
-  const { name, ref } = view.metadata;
   // Write only the edited fields, so that another operator's concurrent changes are preserved.
   const [typed, setTyped] = useState<Record<string, string>>({});
   const amounts = ({ spec }: Tenant) => ({ ...amountsOf(spec), ...typed });
   const edit = (now: Tenant) => bodyOf({ ...now, spec: withAmounts(now.spec, amounts(now)) });
   return (
-    <DialogButton
+    <ChangeButton
+      view={view}
       label={t.quota}
       kind={kind}
-      title={t.labelled(t.quota, name)}
+      title={t.labelled(t.quota, view.metadata.name)}
       confirm={t.save}
       onOpen={() => setTyped({})}
-      snippets={writeSnippets("tenant", ref, edit(view))}
-      task={() => change<Tenant>(ref, edit)}
+      edit={edit}
     >
       <Amounts amounts={amounts(view)} onAmount={(what, amount) => setTyped({ ...typed, [what]: amount })} />
-    </DialogButton>
+    </ChangeButton>
   );
 }
 
 export function Suspend({ view, kind }: { view: Tenant; kind?: "quiet" }) {
-  const { name, ref } = view.metadata;
   const [sure, setSure] = useState(false);
   const suspended = !view.spec.suspended;
-  const edit = (now: Tenant) => bodyOf({ ...now, spec: { ...now.spec, suspended } });
+  const edit = (now: Tenant) => withSpec(now, { suspended });
   const label = suspended ? t.suspend : t.resume;
   return (
-    <DialogButton
+    <ChangeButton
+      view={view}
       label={label}
       kind={kind}
       danger={suspended}
-      title={t.labelled(label, name)}
-      confirm={label}
+      title={t.labelled(label, view.metadata.name)}
       disabledReason={suspended && !sure ? t.checkboxRequired : undefined}
-      snippets={writeSnippets("tenant", ref, edit(view))}
-      task={() => change<Tenant>(ref, edit)}
+      edit={edit}
     >
       {suspended ? <Checkbox label={t.suspendHint} checked={sure} onValue={setSure} /> : <p>{t.resumeHint}</p>}
-    </DialogButton>
+    </ChangeButton>
   );
 }
