@@ -5,6 +5,7 @@ import { localiseMessage, rememberWarnings } from "../messages";
 import { t } from "../locales";
 import { Problem, call, problemOf, type Request } from "./call";
 import { apiPath } from "./path";
+import { useLoaded } from "./poll";
 import type { DryRunAnswer, Verdict, ResourceWrite } from "./resource";
 import { useTick } from "./tick";
 
@@ -50,18 +51,10 @@ export async function checkPermission({ method, path }: RequiredPermission): Pro
 /** Returns the reason if the user lacks all of these permissions. Returns `undefined` while unknown; the API enforces them anyway. */
 export function usePermissionError(requires: RequiredPermission | readonly RequiredPermission[] = []): string | undefined {
   const required = [requires].flat();
-  const [reason, setReason] = useState<string>();
+  const key = required.map(({ method, path }) => method + path).join();
+  const check = () => Promise.all(required.map(checkPermission)).then((all) => (all.every(Boolean) ? all[0] : undefined));
   // Poll, because not every user receives events for role changes.
-  const tick = useTick();
-  useEffect(() => {
-    let stale = false;
-    void Promise.all(required.map(checkPermission)).then(
-      (all) => stale || setReason(all.every(Boolean) ? all[0] : undefined),
-      () => {},
-    );
-    return () => void (stale = true);
-  }, [required.map(({ method, path }) => method + path).join(), tick]);
-  return reason;
+  return useLoaded(check, [key, useTick()]);
 }
 
 /** Rejects misspelt fields, which the API would silently ignore. */

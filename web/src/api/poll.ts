@@ -1,4 +1,4 @@
-// Polling, for answers that the server aggregates and that therefore have no events.
+// Loading and polling, for data that is not watched. Answers that the server aggregates have no events.
 
 import { useEffect, useState } from "preact/hooks";
 import { get } from "./call";
@@ -23,5 +23,19 @@ export function usePolled<T>(path: string, intervalMs: number): { now: T | undef
     void poll();
     return () => (controller.abort(), clearTimeout(timer));
   }, [path, tick]);
+  return result;
+}
+
+/** Loads data that a page can do without, whenever `inputs` change. Errors are ignored, and the last result stays until the next. */
+export function useLoaded<T>(load: () => Promise<T> | undefined, inputs: readonly unknown[]): T | undefined {
+  const [result, setResult] = useState<T>();
+  useEffect(() => {
+    let stale = false;
+    void load()?.then(
+      (loaded) => stale || setResult(loaded),
+      () => {},
+    );
+    return () => void (stale = true);
+  }, inputs);
   return result;
 }

@@ -1,7 +1,7 @@
 // Form fields that offer the names in a collection.
 
-import { useEffect, useState } from "preact/hooks";
 import { listFirstOrEmpty } from "../api/call";
+import { useLoaded } from "../api/poll";
 import type { Resource } from "../api/resource";
 import { Checkbox, Select } from "./field";
 
@@ -9,16 +9,9 @@ type ResourceFilter = (view: Resource) => boolean;
 
 /** Returns the names on the first page of a collection, without those that are being deleted or are not offered. */
 export function useNames(collection: string, isOffered: ResourceFilter = () => true): string[] {
-  const [{ of, items }, setItems] = useState<{ of?: string; items: Resource[] }>({ items: [] });
-  useEffect(() => {
-    let stale = false;
-    void listFirstOrEmpty(collection).then(
-      (items) => stale || setItems({ of: collection, items }),
-      () => {},
-    );
-    return () => void (stale = true);
-  }, [collection]);
-  return of === collection ? items.flatMap((view) => (view.metadata.deletedAt || !isOffered(view) ? [] : view.metadata.name)) : [];
+  const loaded = useLoaded(async () => ({ collection, items: await listFirstOrEmpty(collection) }), [collection]);
+  if (loaded?.collection !== collection) return [];
+  return loaded.items.flatMap((view) => (view.metadata.deletedAt || !isOffered(view) ? [] : view.metadata.name));
 }
 
 interface Props<Value> {

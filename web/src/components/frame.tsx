@@ -4,7 +4,8 @@ import { createContext, type ComponentChildren } from "preact";
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import { get, listFirstOrEmpty } from "../api/call";
 import { apiPath, collection } from "../api/path";
-import type { User, Workspace } from "../api/resource";
+import { useLoaded } from "../api/poll";
+import type { User } from "../api/resource";
 import { signOut, userOf, type Session } from "../api/session";
 import { useTick } from "../api/tick";
 import { useConnectionLost } from "../api/watch";
@@ -33,17 +34,9 @@ export function lastWorkspace(tenant: string | undefined, names: readonly string
 
 /** Returns the tenant's workspace names. Refetches them on entering another workspace, which may be new. */
 function useWorkspaces(tenant: string | undefined, entered: string | undefined): string[] {
-  const [names, setNames] = useState<{ of?: string; names: string[] }>({ names: [] });
-  const tick = useTick();
-  useEffect(() => {
-    if (!tenant) return;
-    const found = listFirstOrEmpty<Workspace>(collection("workspaces", { tenant }));
-    void found.then(
-      (all) => setNames({ of: tenant, names: all.map((item) => item.metadata.name) }),
-      () => {},
-    );
-  }, [tenant, entered, tick]);
-  return names.of === tenant ? names.names : [];
+  const list = async (tenant: string) => ({ tenant, all: await listFirstOrEmpty(collection("workspaces", { tenant })) });
+  const loaded = useLoaded(() => (tenant ? list(tenant) : undefined), [tenant, entered, useTick()]);
+  return loaded && loaded.tenant === tenant ? loaded.all.map((item) => item.metadata.name) : [];
 }
 
 export function theme(chosen?: "light" | "dark"): "light" | "dark" {

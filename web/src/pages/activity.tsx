@@ -3,6 +3,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { get } from "../api/call";
 import { membersPath } from "../api/path";
+import { useLoaded } from "../api/poll";
 import type { AuditEntry, AuditPage, Metadata, TenantMemberList } from "../api/resource";
 import { useTick } from "../api/tick";
 import { errorMessage } from "../components/dialog";
@@ -21,11 +22,7 @@ const SCOPE = "rempart.audit/v1";
 
 /** A table of audit entries, with one row for each request. */
 function Entries({ rows, of, tenant }: { rows: AuditEntry[]; of: string; tenant: string | undefined }) {
-  const [members, setMembers] = useState<TenantMemberList>();
-  useEffect(() => {
-    setMembers(undefined);
-    if (tenant) get<TenantMemberList>(membersPath(tenant)).then(setMembers, () => {});
-  }, [tenant]);
+  const members = useLoaded(() => (tenant ? get<TenantMemberList>(membersPath(tenant)) : undefined), [tenant]);
   const requests = new Map<number, AuditEntry[]>();
   for (const entry of rows) requests.set(entry.index, [entry, ...(requests.get(entry.index) ?? [])]);
   return (
@@ -120,18 +117,12 @@ export const Audit = () => <AuditLog title={t.nav.audit} />;
 /** The latest audit entries for one resource. Renders nothing if the user may not read them. */
 export function RecentActivity({ tenant, about, metadata }: { tenant: string; about: string; metadata: Metadata }) {
   const { resourceVersion: version, createdAt = "" } = metadata;
-  const [rows, setRows] = useState<AuditEntry[]>([]);
-  const tick = useTick();
-  useEffect(() => {
-    // Earlier entries are about a deleted resource of the same name.
-    const query = new URLSearchParams({ limit: "100", subject: about, since: createdAt });
-    const path = `/providers/${SCOPE}/tenants/${tenant}/entries?${query}`;
-    void get<AuditPage>(path).then(
-      // The search also finds longer names: web-10 for web-1.
-      ({ items }) => setRows(items.filter((entry) => refOf(entry)?.endsWith(`/${about}`)).slice(0, 10)),
-      () => {},
-    );
-  }, [about, version, tick]);
+  // Earlier entries are about a deleted resource of the same name.
+  const query = new URLSearchParams({ limit: "100", subject: about, since: createdAt });
+  const path = `/providers/${SCOPE}/tenants/${tenant}/entries?${query}`;
+  const page = useLoaded(() => get<AuditPage>(path), [about, version, useTick()]);
+  // The search also finds longer names: web-10 for web-1.
+  const rows = page?.items.filter((entry) => refOf(entry)?.endsWith(`/${about}`)).slice(0, 10) ?? [];
   if (!rows.length) return null;
   return (
     <Section title={t.nav.activity}>

@@ -1,9 +1,10 @@
 // Attaches and detaches volumes by a read-modify-write of the instance's volume list.
 
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { create, find, remove } from "../api/call";
 import { change, withSpec } from "../api/change";
 import { apiPath, collection, metadataOf, nameOf, resolve, type Scope } from "../api/path";
+import { useLoaded } from "../api/poll";
 import type { Body, Instance, InstanceSpec, Volume, ResourceWrite } from "../api/resource";
 import { ChangeButton } from "../components/action-buttons";
 import { DialogButton } from "../components/dialog";
@@ -54,16 +55,7 @@ export function useNewVolume(
   const { tenant = "", workspace } = metadataOf(resource.ref);
   const [instanceName, known] = typeof target === "string" ? [target] : [target.metadata.name, target];
   const instance = instanceName && `${collection("instances", { tenant, workspace })}/${instanceName}`;
-  const [found = known, setFound] = useState<Instance>();
-  useEffect(() => {
-    let stale = false;
-    if (instance && !known)
-      void find<Instance>(instance).then(
-        (view) => stale || setFound(view),
-        () => {},
-      );
-    return () => void (stale = true);
-  }, [instance]);
+  const found = useLoaded(() => (instance && !known ? find<Instance>(instance) : undefined), [instance]) ?? known;
   const { draft, written: volume, snippets: all } = useNewResource(resource, read, createCommand);
   if (found?.metadata.name === instanceName) {
     const more = (volumes: Attached) => [...volumes, { deviceRef: { resource: volume.ref } }];

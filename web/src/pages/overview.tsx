@@ -1,9 +1,10 @@
 // The tenant overview: running instances, quota usage and resources that need attention.
 
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { QUOTA_ITEMS } from "rempart-api";
 import { find } from "../api/call";
 import { collection, nameOf, tenantRef } from "../api/path";
+import { useLoaded } from "../api/poll";
 import { MINOR_ITEMS, quotaLabel, usageOf } from "../api/quota";
 import type { Instance, Resource, Status, Tenant, Workspace } from "../api/resource";
 import { useTick } from "../api/tick";
@@ -165,9 +166,8 @@ export function urlOf({ metadata: { kind, tenant, workspace, name } }: Resource<
 
 /** Shows quota usage. It has no events, so it is refetched periodically and when other resources change. */
 function QuotaUsage({ tenant, changed }: { tenant: string; changed: number }) {
-  const [view, setView] = useState<Tenant>();
   const tick = useTick();
-  useEffect(() => void find<Tenant>(tenantRef(tenant)).then(setView, () => {}), [tenant, changed, tick]);
+  const view = useLoaded(() => find<Tenant>(tenantRef(tenant)), [tenant, changed, tick]);
   if (!view?.status?.usage) return null;
   const usage = usageOf(view);
   // The usage lists the items of later cluster versions only if they are used or limited.

@@ -1,8 +1,8 @@
 // Shows and checks the tenant's remaining quota.
 
-import { useEffect, useState } from "preact/hooks";
 import { find } from "../api/call";
 import { tenantRef } from "../api/path";
+import { useLoaded } from "../api/poll";
 import { quotaLabel, usageOf } from "../api/quota";
 import type { Countable, Tenant, Usage, Usages } from "../api/resource";
 import { number } from "../components/format";
@@ -22,16 +22,7 @@ export function exceededQuota(usage: Usages, wanted: Amounts): string | undefine
 }
 
 /** Returns the tenant's usage, which is empty if the user may not read the tenant. */
-export function useUsage(tenant: string): Usages {
-  const [usage, setUsage] = useState<Usages>({});
-  useEffect(() => {
-    void find<Tenant>(tenantRef(tenant)).then(
-      (view) => setUsage(usageOf(view)),
-      () => {},
-    );
-  }, [tenant]);
-  return usage;
-}
+export const useUsage = (tenant: string): Usages => usageOf(useLoaded(() => find<Tenant>(tenantRef(tenant)), [tenant]));
 
 /** Fetches the tenant's usage and shows the remaining quota. */
 export function RemainingQuota({ tenant, wanted }: { tenant: string; wanted: Amounts }) {

@@ -1,11 +1,12 @@
 // A generic list for every resource kind in a workspace, tenant or region, including kinds without a dedicated page.
 
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { KINDS, type Kind } from "rempart-api";
 import { listFirstOrEmpty } from "../api/call";
 import { createPermission } from "../api/dry-run";
 import { collection } from "../api/path";
-import type { Network, Resource, Status } from "../api/resource";
+import { useLoaded } from "../api/poll";
+import type { Resource, Status } from "../api/resource";
 import { createdColumn, nameColumn } from "../components/columns";
 import { DialogButton } from "../components/dialog";
 import { Select, NameField } from "../components/field";
@@ -42,14 +43,8 @@ const ofRegion = (): Option[] => [
 ];
 
 function useKinds({ tenant, workspace }: Params): Option[] {
-  const [networks, setNetworks] = useState<string[]>([]);
-  useEffect(() => {
-    if (!tenant) return;
-    void listFirstOrEmpty<Network>(collection("networks", { tenant, workspace })).then(
-      (all) => setNetworks(all.map((item) => item.metadata.name)),
-      () => {},
-    );
-  }, [tenant, workspace]);
+  const list = () => (tenant ? listFirstOrEmpty(collection("networks", { tenant, workspace })) : undefined);
+  const networks = useLoaded(list, [tenant, workspace])?.map((item) => item.metadata.name) ?? [];
   if (!tenant) return ofRegion();
   const inside = `tenants/${tenant}/workspaces/${workspace}/`;
   return [

@@ -4,6 +4,7 @@ import "../routes"; // Keeps the first page in one chunk.
 import { useEffect, useState } from "preact/hooks";
 import { get } from "../../api/call";
 import { CEREMONIES } from "../../api/passkeys";
+import { useLoaded } from "../../api/poll";
 import type { PasskeySupport } from "../../api/resource";
 import { awaitsDecision } from "../../api/session";
 import { Button, ErrorNotice } from "../../components/button";
@@ -26,9 +27,8 @@ interface Props {
 }
 
 export function PasskeySignIn({ onAvailable, onSignedIn, onRecover }: Props) {
-  const [support, setSupport] = useState<PasskeySupport>();
   const { busy, problem, run } = useTask();
-  useEffect(() => void get<PasskeySupport>(CEREMONIES).then(setSupport, () => {}), []);
+  const support = useLoaded(() => get<PasskeySupport>(CEREMONIES), []);
   useEffect(() => void (support?.origin === location.origin && onAvailable()), [support]);
   if (!support) return null;
   if (!support.origin) return <p class="note">{t.passkeysUnavailable}</p>;

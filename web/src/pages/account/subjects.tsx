@@ -3,8 +3,9 @@
 // The API accepts any subject, and `carol`, the subject of a token, is not the account `user:carol`. The field therefore offers known
 // people by name, and questions an entry that may have been meant as an account.
 
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { listFirstOrEmpty } from "../../api/call";
+import { useLoaded } from "../../api/poll";
 import type { User } from "../../api/resource";
 import { Button } from "../../components/button";
 import { Select, TextField } from "../../components/field";
@@ -22,8 +23,7 @@ export const personLabel = ({ subject, displayName }: Person) => (displayName ? 
 
 /** Returns the first 1,000 built-in accounts, which only operators may list. */
 export function useAccounts(): Person[] {
-  const [users, setUsers] = useState<User[]>([]);
-  useEffect(() => void listFirstOrEmpty<User>(USERS, 1000).then(setUsers, () => {}), []);
+  const users = useLoaded(() => listFirstOrEmpty<User>(USERS, 1000), []) ?? [];
   return users.map(({ spec, status }) => ({ subject: status.subject, displayName: spec.displayName }));
 }
 

@@ -1,7 +1,7 @@
 // The form fields that select an endpoint's model and instance size.
 
-import { useEffect, useState } from "preact/hooks";
 import { listFirst } from "../../api/call";
+import { useLoaded } from "../../api/poll";
 import type { Model, Sku } from "../../api/resource";
 import { listSkus } from "../../api/skus";
 import { useTick } from "../../api/tick";
@@ -13,15 +13,8 @@ import { rate } from "../price";
 
 /** Returns the models that can be served, or `undefined` until the catalogue has been read. */
 export function useModels(): Model[] | undefined {
-  const [models, setModels] = useState<Model[]>();
-  const tick = useTick();
-  useEffect(() => {
-    void listFirst<Model>("rempart.catalogue/v1/models").then(
-      (all) => setModels(all.filter(({ status }) => status.state === "active")),
-      () => {},
-    );
-  }, [tick]);
-  return models;
+  const models = useLoaded(() => listFirst<Model>("rempart.catalogue/v1/models"), [useTick()]);
+  return models?.filter(({ status }) => status.state === "active");
 }
 
 /** Describes a model's task, size and licence. */
@@ -45,8 +38,7 @@ export function ModelSelect({ models = [], ...field }: Choice & { models: readon
 
 /** Selects an instance SKU. With `isOptional`, the user can leave the choice to the server. */
 export function SkuSelect({ tenant, isOptional, ...field }: Choice & { tenant: string; isOptional?: boolean }) {
-  const [skus, setSkus] = useState<Sku[]>([]);
-  useEffect(() => void listSkus<Sku>("instances", tenant).then(setSkus, () => {}), [tenant]);
+  const skus = useLoaded(() => listSkus<Sku>("instances", tenant), [tenant]) ?? [];
   const options = smallestFirst(skus.filter(({ spec }) => !spec.gpu || spec.gpu.ram)).map((sku) => {
     const { metadata, spec } = sku;
     const facts = [metadata.name.replace(/^seca\./, ""), describeSize(spec), rate(sku, "instance")];

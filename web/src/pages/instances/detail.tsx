@@ -4,6 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import { find } from "../../api/call";
 import { managerOf } from "../../api/managed";
 import { collection, nameOf, resolve } from "../../api/path";
+import { useLoaded } from "../../api/poll";
 import type { Instance, Nic, PublicIp, SecurityGroup, Sku, Volume } from "../../api/resource";
 import { useWatch } from "../../api/watch";
 import { Link, ErrorNotice } from "../../components/button";
@@ -54,7 +55,8 @@ export function InstanceDetail({ params }: { params: Params }) {
     if (view && wanted.join() !== parts.join()) setParts(wanted);
   }, [wanted.join(), Boolean(view)]);
   useEffect(() => () => void launchNotes.delete(ref), []);
-  const size = useSku(view ? `seca.compute/v1/tenants/${tenant}/skus/${nameOf(view.spec.skuRef.resource)}` : "");
+  const skuRef = view && `seca.compute/v1/tenants/${tenant}/skus/${nameOf(view.spec.skuRef.resource)}`;
+  const size = useLoaded(() => (skuRef ? find<Sku>(skuRef) : undefined), [skuRef]);
   const inside = `/t/${tenant}/w/${workspace}/instances`;
   if (!view) {
     return (
@@ -193,10 +195,4 @@ const sizeOf = (view: Volume | undefined) => view && gigabytes(view.status?.size
 function DiskPath({ view }: { view: Volume | undefined }) {
   const serial = view?.status?.serial;
   return serial ? <Copyable text={`/dev/disk/by-id/virtio-${serial}`} /> : null;
-}
-
-function useSku(ref: string): Sku | undefined {
-  const [sku, setSku] = useState<Sku>();
-  useEffect(() => void (ref && find<Sku>(ref).then(setSku, () => {})), [ref]);
-  return sku;
 }

@@ -1,8 +1,9 @@
 // Reinstalls an instance on a new boot volume.
 
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { writePermission } from "../../api/dry-run";
-import type { Image, Instance } from "../../api/resource";
+import { useLoaded } from "../../api/poll";
+import type { Instance } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { cliIn, flag } from "../../components/commands";
 import { Select, TextArea } from "../../components/field";
@@ -57,8 +58,7 @@ export function Rebuild({ view }: { view: Instance }) {
 }
 
 function ImageSelect({ tenant, ...field }: { tenant: string; value: string; onValue: (image: string) => void }) {
-  const [images, setImages] = useState<Image[]>([]);
-  useEffect(() => void listImages(tenant).then(setImages, () => {}), []);
+  const images = useLoaded(() => listImages(tenant), []) ?? [];
   const names = images.map((image) => imageName(image, images));
   return <Select {...field} label={t.image} options={[["", t.currentImage], ...names.map((name) => [name, name] as const)]} />;
 }

@@ -1,8 +1,9 @@
 // Changes the size of an instance. The server shuts a running guest down and starts it again.
 
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { listFirst } from "../../api/call";
 import { actionPath, nameOf, skusOf } from "../../api/path";
+import { useLoaded } from "../../api/poll";
 import type { Instance, Sku, Usages } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { RequestButton } from "../../components/action-buttons";
@@ -46,14 +47,8 @@ function SizeOptions({
   value: string;
   onValue: (sku: string) => void;
 }) {
-  const [skus, setSkus] = useState<Sku[]>([]);
   const usage = useUsage(tenant);
-  useEffect(() => {
-    void listFirst<Sku>(skusOf("instances", { tenant })).then(
-      (all) => setSkus(smallestFirst(all)),
-      () => {},
-    );
-  }, [tenant]);
+  const skus = smallestFirst(useLoaded(() => listFirst<Sku>(skusOf("instances", { tenant })), [tenant]) ?? []);
   // The instance's current vCPUs, memory and GPUs are released, and it already counts towards the instance quota.
   const own = skus.find((item) => item.metadata.name === now)?.spec;
   const amounts: Usages = {

@@ -1,8 +1,9 @@
 // Restores a whole instance from a backup, with its settings and identity, into any workspace of the tenant.
 
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { find } from "../../api/call";
 import { collection, skusOf } from "../../api/path";
+import { useLoaded } from "../../api/poll";
 import type { Backup, Restore } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { NameSelect, useNames } from "../../components/choices";
@@ -93,21 +94,13 @@ export function RestoreInstance({ view, blocked }: { view: Backup; blocked: stri
 /** Returns `original`, or a variant of it if an instance has that name. It is looked up at each opening, and is empty meanwhile. */
 function useFreeName(instances: string, original: string, openings: number): string {
   const key = `${instances} ${openings}`;
-  const [found, setFound] = useState({ key: "", name: "" });
-  useEffect(() => {
-    if (!openings) return;
-    let stale = false;
-    const search = async () => {
-      const names = [original, `${original}-restored`, ...[2, 3, 4, 5].map((count) => `${original}-restored-${count}`)];
-      for (const name of names) if (!(await find(`${instances}/${name}`))) return name;
-      return "";
-    };
-    void search()
-      .catch(() => original)
-      .then((name) => stale || setFound({ key, name }));
-    return () => void (stale = true);
-  }, [key]);
-  return found.key === key ? found.name : "";
+  const search = async () => {
+    const names = [original, `${original}-restored`, ...[2, 3, 4, 5].map((count) => `${original}-restored-${count}`)];
+    for (const name of names) if (!(await find(`${instances}/${name}`))) return name;
+    return "";
+  };
+  const found = useLoaded(async () => (openings ? { key, name: await search().catch(() => original) } : undefined), [key]);
+  return found?.key === key ? found.name : "";
 }
 
 function WorkspaceSelect({ tenant, ...field }: { tenant: string; value: string; onValue: (name: string) => void }) {

@@ -3,6 +3,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { find, get } from "../../api/call";
 import { collection, type Scope } from "../../api/path";
+import { useLoaded } from "../../api/poll";
 import type { Network, Resource, Trace, Workspace } from "../../api/resource";
 import { useTick } from "../../api/tick";
 import { useWatch } from "../../api/watch";
@@ -62,14 +63,8 @@ const MAX_DRAWN = 1000;
 
 export function Networks({ params }: { params: Params }) {
   const scope = { tenant: params.tenant ?? "", workspace: params.workspace };
-  const [size, setSize] = useState<number>();
-  useEffect(() => {
-    const found = find<Workspace>(`${collection("workspaces", { tenant: scope.tenant })}/${scope.workspace}`);
-    void found.then(
-      (view) => setSize(view?.status?.resourceCount ?? 0),
-      () => setSize(0),
-    );
-  }, []);
+  const ref = `${collection("workspaces", { tenant: scope.tenant })}/${scope.workspace}`;
+  const size = useLoaded(async () => (await find<Workspace>(ref).catch(() => undefined))?.status?.resourceCount ?? 0, []);
   return (
     <>
       <h1>{kindTitle("network")}</h1>

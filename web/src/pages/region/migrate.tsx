@@ -1,9 +1,10 @@
 // The form that migrates an instance or volume. A dry run of the current choices decides whether it can be confirmed.
 
-import { useEffect, useId, useState } from "preact/hooks";
+import { useId, useState } from "preact/hooks";
 import { create, createRequest, get } from "../../api/call";
 import { createPermission, useRefusal } from "../../api/dry-run";
 import { asName, metadataOf, nameOf } from "../../api/path";
+import { useLoaded } from "../../api/poll";
 import type { Placements, PoolStatus } from "../../api/resource";
 import { Button, ErrorNotice } from "../../components/button";
 import { NameSelect } from "../../components/choices";
@@ -100,14 +101,8 @@ function MigrateDialog({ given, onClose }: { given: string | undefined; onClose:
 }
 
 function usePoolNames(): string[] {
-  const [names, setNames] = useState<string[]>([]);
-  useEffect(() => {
-    void get<{ pools?: PoolStatus[] }>(STATUS_PATH).then(
-      ({ pools = [] }) => setNames([...new Set(pools.map(({ name }) => name))]),
-      () => {},
-    );
-  }, []);
-  return names;
+  const status = useLoaded(() => get<{ pools?: PoolStatus[] }>(STATUS_PATH), []);
+  return [...new Set(status?.pools?.map(({ name }) => name))];
 }
 
 /** The number of suggestions, which keeps typing responsive in a large region. */
@@ -115,13 +110,7 @@ const MAX_SUGGESTIONS = 50;
 
 function ResourceField({ value, onValue }: { value: string; onValue: (value: string) => void }) {
   const id = useId();
-  const [placed, setPlaced] = useState<Placements["items"]>([]);
-  useEffect(() => {
-    void get<Placements>(PLACEMENTS).then(
-      ({ items }) => setPlaced(items.filter(({ host }) => host)),
-      () => {},
-    );
-  }, []);
+  const placed = useLoaded(() => get<Placements>(PLACEMENTS), [])?.items.filter(({ host }) => host) ?? [];
   const matches = placed.filter(({ ref }) => ref.includes(value.trim())).slice(0, MAX_SUGGESTIONS);
   return (
     <>
