@@ -1,9 +1,11 @@
 // Form fields that offer the names in a collection.
 
 import { listFirstOrEmpty } from "../api/call";
+import { collection, type Scope } from "../api/path";
 import { useLoaded } from "../api/poll";
 import type { Resource } from "../api/resource";
-import { Checkbox, Select } from "./field";
+import { t } from "../locales";
+import { Checkbox, Select, type Binding } from "./field";
 
 type ResourceFilter = (view: Resource) => boolean;
 
@@ -14,17 +16,25 @@ export function useNames(collection: string, isOffered: ResourceFilter = () => t
   return loaded.items.flatMap((view) => (view.metadata.deletedAt || !isOffered(view) ? [] : view.metadata.name));
 }
 
-interface Props<Value> {
+interface Props<Value> extends Binding<Value> {
   label: string;
   collection: string;
-  value: Value;
-  onValue: (value: Value) => void;
 }
 
 /** Selects one name. `empty` is the label of the option that selects none. */
-export function NameSelect({ collection, empty, ...field }: Props<string> & { empty: string; hint?: string | undefined }) {
-  return <Select {...field} options={[["", empty], ...useNames(collection).map((name) => [name, name] as const)]} />;
+export function NameSelect({ collection, ...field }: Props<string> & { empty?: string; hint?: string | undefined }) {
+  return <Select {...field} options={useNames(collection)} />;
 }
+
+type ScopedProps = Binding & { scope: Scope; empty: string; hint?: string };
+
+export const NetworkSelect = ({ scope, ...field }: ScopedProps) => (
+  <NameSelect {...field} label={t.network} collection={collection("networks", scope)} />
+);
+
+export const GroupSelect = ({ scope, ...field }: ScopedProps) => (
+  <NameSelect {...field} label={t.securityGroup} collection={collection("security-groups", scope)} />
+);
 
 /** Selects any number of names. It is hidden if there are none. */
 export function NameChoices({ label, collection, value, onValue, isOffered }: Props<string[]> & { isOffered?: ResourceFilter }) {

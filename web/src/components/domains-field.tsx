@@ -1,15 +1,13 @@
 // A form field for the domains of an automatic certificate.
 
-import { TextArea } from "./field";
+import { TextArea, type Binding } from "./field";
 
 export const parseDomains = (text: string) => text.split(/[\s,]+/).filter(Boolean);
 
-interface Props {
+interface Props extends Binding {
   label: string;
   hint: string;
   required: boolean;
-  value: string;
-  onValue: (value: string) => void;
 }
 
 export const DomainsField = (field: Props) => <TextArea {...field} rows={2} placeholder="www.example.eu" />;

@@ -9,9 +9,23 @@ interface Field {
   hint?: ComponentChildren;
 }
 
-interface Input extends Field {
-  value: string;
-  onValue: (value: string) => void;
+/** The props that connect a control to its value. */
+export interface Binding<Value = string> {
+  value: Value;
+  onValue: (value: Value) => void;
+}
+
+/** Returns functions that connect controls to the members of a form: `tick` for checkboxes, and `bind` for all others. */
+export function bindingsOf<Form>(form: Form, onForm: (form: Form) => void) {
+  const bind = <Key extends keyof Form>(key: Key): Binding<Form[Key]> => ({
+    value: form[key],
+    onValue: (value) => onForm({ ...form, [key]: value }),
+  });
+  const tick = <Key extends keyof Form>(key: Key) => ({ checked: form[key], onValue: bind(key).onValue });
+  return { bind, tick };
+}
+
+interface Input extends Field, Binding {
   type?: "text" | "number" | "password" | "time";
   min?: number;
   max?: number;
@@ -42,29 +56,20 @@ export function TextField({ label, hint, value, onValue, ...rest }: Input) {
   );
 }
 
-/** A text field that accepts only valid resource names. */
-export function NameField(props: Input) {
-  return (
-    <TextField
-      required
-      maxLength={128}
-      pattern="[a-z0-9]([a-z0-9.\-]*[a-z0-9])?"
-      title={t.nameRule}
-      autocomplete="off"
-      spellcheck={false}
-      {...props}
-    />
-  );
-}
+/** A text field for an identifier, an address or a secret, which the browser neither completes nor corrects. */
+export const LiteralField = (props: Input) => <TextField autocomplete="off" spellcheck={false} {...props} />;
 
-export function TextArea({
-  label,
-  hint,
-  value,
-  onValue,
-  rows = 3,
-  ...rest
-}: Field & { value: string; rows?: number; onValue: (value: string) => void; placeholder?: string; required?: boolean }) {
+/** A text field that accepts only valid resource names. */
+export const NameField = (props: Partial<Input> & Binding) => (
+  <LiteralField label={t.name} required maxLength={128} pattern="[a-z0-9]([a-z0-9.\-]*[a-z0-9])?" title={t.nameRule} {...props} />
+);
+
+/** A field for a whole number, which is positive unless `min` says otherwise. */
+export const NumberField = (props: Input) => <TextField type="number" min={1} {...props} />;
+
+type TextAreaProps = Field & Binding & Pick<Input, "placeholder" | "required"> & { rows?: number };
+
+export function TextArea({ label, hint, value, onValue, rows = 3, ...rest }: TextAreaProps) {
   const id = useId();
   return (
     <label class="field">
@@ -82,14 +87,17 @@ export function TextArea({
   );
 }
 
-export function Select({
-  label,
-  hint,
-  value,
-  onValue,
-  options,
-}: Field & { value: string; onValue: (value: string) => void; options: readonly (readonly [value: string, label: string])[] }) {
+interface SelectProps extends Field, Binding {
+  /** The values with their labels. A plain text is both. */
+  options: readonly (string | readonly [value: string, label: string])[];
+  /** The label of a first option that selects nothing. */
+  empty?: string | undefined;
+}
+
+export function Select({ label, hint, value, onValue, options: given, empty }: SelectProps) {
   const id = useId();
+  const options = given.map((option) => (typeof option === "string" ? ([option, option] as const) : option));
+  if (empty) options.unshift(["", empty]);
   // The YAML view can set a value that is not among the options.
   const shown = !value || options.some(([option]) => option === value) ? options : [...options, [value, value] as const];
   return (

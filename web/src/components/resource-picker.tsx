@@ -4,16 +4,14 @@ import { useEffect, useId, useState } from "preact/hooks";
 import { get } from "../api/call";
 import { apiPath } from "../api/path";
 import type { Page, Resource } from "../api/resource";
-import { TextField } from "./field";
+import { LiteralField, type Binding } from "./field";
 
-interface Props<R> {
+interface Props<R> extends Binding {
   collection: string;
   label: string;
   hint?: string | undefined;
   placeholder?: string;
   required?: boolean;
-  value: string;
-  onValue: (name: string) => void;
   /** Filters the suggestions. The user can still type any other name. */
   filter?: (view: R) => boolean;
   /** The hint shown when there are no suggestions. */
@@ -58,14 +56,7 @@ export function ResourcePicker<R extends Resource<unknown, unknown>>({
   }, [collection, value]);
   return (
     <>
-      <TextField
-        {...field}
-        hint={none && !value && names && !names.length ? none : hint}
-        value={value}
-        list={list}
-        autocomplete="off"
-        spellcheck={false}
-      />
+      <LiteralField {...field} hint={none && !value && names && !names.length ? none : hint} value={value} list={list} />
       <datalist id={list}>
         {names?.map((name) => (
           <option key={name} value={name} />

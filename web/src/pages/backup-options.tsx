@@ -2,7 +2,7 @@
 
 import { collection, type Scope } from "../api/path";
 import { useNames } from "../components/choices";
-import { Checkbox, Select } from "../components/field";
+import { Checkbox, Select, type Binding } from "../components/field";
 import { t } from "../locales/tenant";
 
 export function Quiesce(field: { checked: boolean; onValue: (checked: boolean) => void }) {
@@ -10,12 +10,10 @@ export function Quiesce(field: { checked: boolean; onValue: (checked: boolean) =
 }
 
 /** The destination field, shown only if the workspace has its own buckets. An empty name selects the operator's backup target. */
-export function Bucket({ scope, ...field }: { scope: Scope; value: string; onValue: (name: string) => void }) {
+export function Bucket({ scope, ...field }: Binding & { scope: Scope }) {
   const names = useNames(collection("backup-buckets", scope));
   if (!names.length) return null;
-  return (
-    <Select {...field} label={t.destination} options={[["", t.operatorStorage], ...names.map((item) => [item, item] as const)]} />
-  );
+  return <Select {...field} label={t.destination} empty={t.operatorStorage} options={names} />;
 }
 
 /** Returns both options as spec fields. */

@@ -8,7 +8,7 @@ import { DialogButton } from "../components/dialog";
 import { cliIn, command, flag } from "../components/commands";
 import { CreateButton } from "../components/create-button";
 import { asTarget, asText } from "../components/draft";
-import { Select, NameField, TextField } from "../components/field";
+import { NameField, NumberField, Select } from "../components/field";
 import { gigabytes, mebibytes } from "../components/format";
 import { Listing, type Column } from "../components/listing";
 import { ResourcePicker } from "../components/resource-picker";
@@ -141,7 +141,7 @@ export function TakeBackup({ scope, of }: { scope: Scope; of?: Volume | Instance
           />
         </>
       )}
-      <NameField label={t.name} value={name} onValue={setName} hint={t.backupWhileRunningHint} />
+      <NameField value={name} onValue={setName} hint={t.backupWhileRunningHint} />
       <Bucket scope={scope} value={bucket} onValue={setBucket} />
       <Quiesce checked={quiesce} onValue={setQuiesce} />
     </CreateButton>
@@ -177,8 +177,8 @@ function Restore({ view, volumeBackup }: { view: Backup; volumeBackup: BackedUpV
       confirm={t.restore}
       {...volume}
     >
-      <NameField label={t.name} value={to} onValue={setTo} />
-      <TextField label={t.sizeGB} type="number" min={minimumGB} max={1_000_000} required value={size} onValue={setSize} />
+      <NameField value={to} onValue={setTo} />
+      <NumberField label={t.sizeGB} min={minimumGB} max={1_000_000} required value={size} onValue={setSize} />
       <ResourcePicker
         label={t.attachedTo}
         collection={collection("instances", scope)}

@@ -141,12 +141,7 @@ function AssignRole({ tenant, roles, workspaces, people, existing }: AssignRoleP
     >
       {field}
       <RoleField roles={roles} value={role} onValue={setRole} />
-      <Select
-        label={t.scope}
-        value={workspace}
-        onValue={setWorkspace}
-        options={[["", t.wholeTenant], ...workspaces.map((item) => [item, item] as const)]}
-      />
+      <Select label={t.scope} value={workspace} onValue={setWorkspace} empty={t.wholeTenant} options={workspaces} />
     </CreateButton>
   );
 }

@@ -192,7 +192,7 @@ function NewWorkspace({ tenant }: { tenant: string }) {
       rempart={cliIn({ tenant }, "create", "workspace", name || "shop")}
       onCreated={(ref) => navigate(`/t/${tenant}/w/${nameOf(ref)}/instances`)}
     >
-      <NameField label={t.name} value={name} onValue={setName} hint={t.workspaceHint} />
+      <NameField value={name} onValue={setName} hint={t.workspaceHint} />
     </CreateButton>
   );
 }

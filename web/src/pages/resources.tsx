@@ -89,7 +89,7 @@ export function CreateFromYaml({ inside, kind }: { inside: string; kind: string 
       requires={createPermission(inside)}
       task={async () => navigate(`/document?new=&ref=${encodeURIComponent(`${inside}/${name}`)}`)}
     >
-      <NameField label={t.name} value={name} onValue={setName} hint={t.createFromYamlHint} />
+      <NameField value={name} onValue={setName} hint={t.createFromYamlHint} />
     </DialogButton>
   );
 }

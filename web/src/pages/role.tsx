@@ -55,7 +55,7 @@ export function NewRole({ tenant }: { tenant: string }) {
       resource={{ ref: `${collection("roles", { tenant })}/${name || "on-call"}`, body: { spec: { permissions } } }}
       read={(name, spec) => (setName(name), setPermissions(asList(spec.permissions) as Permission[]))}
     >
-      <NameField label={t.name} value={name} onValue={setName} placeholder="on-call" hint={t.createRoleHint} />
+      <NameField value={name} onValue={setName} placeholder="on-call" hint={t.createRoleHint} />
       {AREAS.map((area) => (
         <Select
           key={area}

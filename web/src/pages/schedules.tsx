@@ -7,7 +7,7 @@ import { NameChoices } from "../components/choices";
 import { deleteColumn, nameColumn } from "../components/columns";
 import { CreateButton } from "../components/create-button";
 import { asList, asTarget, asText } from "../components/draft";
-import { Select, NameField, TextField } from "../components/field";
+import { NameField, NumberField, Select, TextField } from "../components/field";
 import { dateTime, duration, formatList, number } from "../components/format";
 import { Listing, type Column } from "../components/listing";
 import { Heading } from "../components/section";
@@ -129,7 +129,7 @@ function NewSchedule({ scope }: { scope: Scope }) {
         setBucket(asTarget(spec.bucketRef));
       }}
     >
-      <NameField label={t.name} value={name} onValue={setName} placeholder="nightly" />
+      <NameField value={name} onValue={setName} placeholder="nightly" />
       <Select
         label={t.source}
         value={coverage}
@@ -159,16 +159,15 @@ function NewSchedule({ scope }: { scope: Scope }) {
           label={t.timeZone}
           value={timeZone}
           onValue={setTimeZone}
-          options={[...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])].map((zone) => [zone, zone])}
+          options={[...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])]}
         />
       )}
       <fieldset class="columns">
         <legend>{t.backupsToKeep}</legend>
         {RETENTION.map((rule) => (
-          <TextField
+          <NumberField
             key={rule}
             label={t.retentionRules[rule]}
-            type="number"
             min={rule === "keep" ? 1 : 0}
             max={1000}
             required={rule === "keep"}

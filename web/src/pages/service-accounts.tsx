@@ -44,7 +44,7 @@ export function NewAccount({ tenant }: { tenant: string }) {
       snippets={createSnippets({ ref, body: body("PUBLIC-KEY") })}
       task={() => issue(`${tenant}-${name}-${kid}`, (x) => create(ref, body(x)))}
     >
-      <NameField label={t.name} value={name} onValue={setName} hint={t.serviceAccountHint} />
+      <NameField value={name} onValue={setName} hint={t.serviceAccountHint} />
     </DialogButton>
   );
 }

@@ -5,7 +5,7 @@ import { INVITATION, RETURN_TO, awaitsDecision, keepInvitation, redeem, signInUr
 import type { Issuer, Session } from "../api/session";
 import { useTask } from "../components/dialog";
 import { Button, ErrorNotice } from "../components/button";
-import { TextField } from "../components/field";
+import { LiteralField } from "../components/field";
 import { Logo } from "../components/logo";
 import { t } from "../locales";
 
@@ -77,7 +77,7 @@ export function SignIn({ issuers, again, signInError, previousSession, onSession
         <p>
           {issuers.length || hasPasskeys ? t.orPasteLink : t.pasteLink} <code>rempart web</code>
         </p>
-        <TextField label={t.signInLink} value={link} onValue={setLink} required autocomplete="off" spellcheck={false} />
+        <LiteralField label={t.signInLink} value={link} onValue={setLink} required />
         <ErrorNotice>{problem}</ErrorNotice>
         <Button type="submit" busy={busy}>
           {t.signIn}

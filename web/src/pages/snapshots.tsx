@@ -71,7 +71,7 @@ export function TakeSnapshot({ of }: { of: Volume | Instance }) {
         quiesce && "--quiesce",
       )}
     >
-      <NameField label={t.name} value={name} onValue={setName} hint={t.snapshotsIntro} />
+      <NameField value={name} onValue={setName} hint={t.snapshotsIntro} />
       <Quiesce checked={quiesce} onValue={setQuiesce} />
     </CreateButton>
   );
@@ -133,10 +133,8 @@ function Copy({ view }: { view: Snapshot }) {
       read={(name, spec) => (setTo(name), setSku(asTarget(spec.skuRef)))}
       rempart={cliIn(view.metadata, "snapshot", "copy", name, to, volumes.length > 1 && `--volume=${from}`, flag("--sku", sku))}
     >
-      {volumes.length > 1 && (
-        <Select label={t.volume} value={from} onValue={setFrom} options={volumes.map((item) => [item, item])} />
-      )}
-      <NameField label={t.name} value={to} onValue={setTo} />
+      {volumes.length > 1 && <Select label={t.volume} value={from} onValue={setFrom} options={volumes} />}
+      <NameField value={to} onValue={setTo} />
       <StorageClass tenant={tenant} value={sku} onValue={setSku} unchanged={t.sameAsSource} />
       <RemainingQuota tenant={tenant} wanted={{ volumes: 1, storageGB: body.spec.sizeGB }} />
       <ErrorNotice>{problem}</ErrorNotice>

@@ -42,7 +42,7 @@ function AddKey({ keys }: { keys: string }) {
       read={(name, spec) => (setName(name), setPublicKey(asText(spec.publicKey)))}
       onOpen={() => (setName(""), setPublicKey(""))}
     >
-      <NameField label={t.name} value={name} onValue={setName} placeholder="laptop" />
+      <NameField value={name} onValue={setName} placeholder="laptop" />
       <TextArea
         label={t.publicKey}
         required

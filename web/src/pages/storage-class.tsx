@@ -5,7 +5,7 @@ import { find } from "../api/call";
 import { skusOf } from "../api/path";
 import type { StorageSku, VolumeLimits } from "../api/resource";
 import { defaultOf, listSkus } from "../api/skus";
-import { Select } from "../components/field";
+import { Select, type Binding } from "../components/field";
 import { mebibytes, number } from "../components/format";
 import { t } from "../locales";
 import { Cost, priceOf, rate } from "./price";
@@ -33,10 +33,8 @@ export function VolumeCost({ tenant, sku, sizeGB }: { tenant: string; sku: strin
   return <Cost price={priceOf(known[sku], "gigabyte", sizeGB)} />;
 }
 
-interface Props {
+interface Props extends Binding {
   tenant: string;
-  value: string;
-  onValue: (name: string) => void;
   /** The label of the empty option. Without it, the default class is preselected. */
   unchanged?: string;
 }
@@ -53,12 +51,5 @@ export function StorageClass({ tenant, value, onValue, unchanged }: Props) {
     );
   }, []);
   const options = skus.map((sku) => [sku.metadata.name, classLabel(sku)] as const);
-  return (
-    <Select
-      label={t.storageClass}
-      value={value}
-      onValue={onValue}
-      options={unchanged ? [["", unchanged], ...options] : options}
-    />
-  );
+  return <Select label={t.storageClass} value={value} onValue={onValue} empty={unchanged} options={options} />;
 }

@@ -9,7 +9,7 @@ import { actionsColumn, nameColumn, stateColumn } from "../components/columns";
 import { DialogButton } from "../components/dialog";
 import { cliIn } from "../components/commands";
 import { asTarget, asText } from "../components/draft";
-import { NameField, TextField } from "../components/field";
+import { NameField, NumberField } from "../components/field";
 import { gigabytes } from "../components/format";
 import { ListFrame } from "../components/list-frame";
 import type { Column } from "../components/listing";
@@ -94,8 +94,8 @@ export function NewVolume({ tenant, workspace, instance }: { tenant: string; wor
       disabledReason={sku ? undefined : t.loading}
       {...volume}
     >
-      <NameField label={t.name} value={name} onValue={setName} />
-      <TextField label={t.sizeGB} type="number" min={1} max={1_000_000} required value={size} onValue={setSize} />
+      <NameField value={name} onValue={setName} />
+      <NumberField label={t.sizeGB} max={1_000_000} required value={size} onValue={setSize} />
       <StorageClass tenant={tenant} value={sku} onValue={setSku} />
       {instance ? (
         <p>{t.attachHint}</p>
@@ -131,16 +131,7 @@ function Extend({ view }: { view: Volume }) {
       rempart={cliIn({ tenant, workspace }, "grow", name, size)}
       terraform={`size_gb = ${size}  # rempart_block_storage.${name}`}
     >
-      <TextField
-        label={t.sizeGB}
-        type="number"
-        min={now + 1}
-        max={1_000_000}
-        required
-        value={size}
-        onValue={setSize}
-        hint={t.extendHint}
-      />
+      <NumberField label={t.sizeGB} min={now + 1} max={1_000_000} required value={size} onValue={setSize} hint={t.extendHint} />
       <RemainingQuota tenant={tenant} wanted={{ storageGB: Number(size) - now }} />
       <VolumeCost tenant={tenant} sku={nameOf(view.spec.skuRef.resource)} sizeGB={Number(size)} />
     </ChangeButton>

@@ -37,7 +37,6 @@ export const account = {
   noOwnAccount: "You signed in with a token or an identity provider, so there are no passkeys to manage.",
   noUsers: "No users yet. Invite someone, and send them the link.",
   inviteUser: "Invite a user",
-  invite: "Invite",
   newLink: "New link",
   newLinkHint: "The previous link will stop working.",
   subject: "Subject",

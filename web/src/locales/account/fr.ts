@@ -40,7 +40,6 @@ export const account: typeof en = {
     "Vous avez ouvert cette session avec un jeton ou un fournisseur d’identité ; il n’y a donc pas de clé d’accès à gérer.",
   noUsers: "Aucun utilisateur pour le moment. Invitez une personne et envoyez-lui le lien.",
   inviteUser: "Inviter un utilisateur",
-  invite: "Inviter",
   newLink: "Nouveau lien",
   newLinkHint: "Le lien précédent ne fonctionnera plus.",
   subject: "Sujet",

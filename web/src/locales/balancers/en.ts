@@ -7,16 +7,13 @@ export const balancers = {
   noBalancers: "No load balancers yet. Create one to give several instances one address and one DNS name.",
   createBalancer: "Create load balancer",
   balancerNameHint: (name: string) => `Instances of the network reach it as ${name}.internal.`,
-  automatic: "Automatic",
   balancerNetworkHint: "Members and internal clients must be in this network. It defaults to that of the first member, and cannot be changed.",
   clientAddressNote: "Members see the client’s address, so their own security groups must admit the clients on the target port.",
-  enterName: "Enter a name.",
   nothingChanged: "Nothing has been changed.",
 
   // Details
   balancerNotFound: (name: string) => `The load balancer ${name} does not exist or has been deleted.`,
   dnsName: "DNS name",
-  nic: "Network interface",
   deleteBalancerHint: "Clients can no longer connect through this load balancer. Its members are not deleted.",
 
   // Public IPs
@@ -33,17 +30,14 @@ export const balancers = {
 
   // Ports
   ports: "Ports",
-  port: "Port",
   portNumber: (position: number) => `Port mapping ${position}`,
   targetPort: "Target port",
   samePort: "Same",
-  protocol: "Protocol",
   protocols: { tcp: "TCP", udp: "UDP", both: "TCP+UDP", http: "HTTP", https: "HTTPS" },
   portsHint: "Clients connect to the port, and members listen on the target port.",
   enterPort: "Enter a port.",
   addPort: "Add port",
   addPortHint: "A new port gets the members of the first one. An existing port only gets the new target port and protocol.",
-  remove: "Remove",
   removePort: (port: number) => `Remove port ${port}?`,
   removePortHint: "The port is removed for all protocols, and its connections end.",
 
@@ -88,7 +82,6 @@ export const balancers = {
   },
 
   // Security group
-  securityGroup: "Security group",
   noSecurityGroup: "None",
   securityGroupHint: "Limits the clients of the load balancer. Without any group, every client is admitted.",
   editSecurityGroup: "Change security group",

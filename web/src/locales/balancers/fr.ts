@@ -9,17 +9,14 @@ export const balancers: typeof en = {
   noBalancers: "Aucun répartiteur de charge pour le moment. Créez-en un pour réunir plusieurs instances derrière une adresse et un nom DNS.",
   createBalancer: "Créer un répartiteur",
   balancerNameHint: (name) => `Les instances du réseau le joignent sous le nom ${name}.internal.`,
-  automatic: "Automatique",
   balancerNetworkHint: "Les membres et les clients internes doivent appartenir à ce réseau, par défaut celui du premier membre. Ce choix est définitif.",
   clientAddressNote:
     "Les membres voient l’adresse du client : leurs propres groupes de sécurité doivent donc autoriser les clients sur le port cible.",
-  enterName: "Saisissez un nom.",
   nothingChanged: "Aucune modification à enregistrer.",
 
   // Details
   balancerNotFound: (name) => `Le répartiteur de charge ${name} n’existe pas ou a été supprimé.`,
   dnsName: "Nom DNS",
-  nic: "Interface réseau",
   deleteBalancerHint: "Les clients ne pourront plus se connecter via ce répartiteur de charge. Ses membres ne sont pas supprimés.",
 
   // Public IPs
@@ -38,17 +35,14 @@ export const balancers: typeof en = {
 
   // Ports
   ports: "Ports",
-  port: "Port",
   portNumber: (position) => `Redirection de port ${position}`,
   targetPort: "Port cible",
   samePort: "Identique",
-  protocol: "Protocole",
   protocols: { tcp: "TCP", udp: "UDP", both: "TCP+UDP", http: "HTTP", https: "HTTPS" },
   portsHint: "Les clients se connectent au port, et les membres écoutent sur le port cible.",
   enterPort: "Saisissez un port.",
   addPort: "Ajouter un port",
   addPortHint: "Un nouveau port reprend les membres du premier. Pour un port existant, seuls le port cible et le protocole changent.",
-  remove: "Retirer",
   removePort: (port) => `Retirer le port ${port} ?`,
   removePortHint: "Le port est retiré pour tous les protocoles, et ses connexions sont interrompues.",
 
@@ -94,7 +88,6 @@ export const balancers: typeof en = {
   },
 
   // Security group
-  securityGroup: "Groupe de sécurité",
   noSecurityGroup: "Aucun",
   securityGroupHint: "Restreint les clients du répartiteur. Sans aucun groupe, tous les clients sont autorisés.",
   editSecurityGroup: "Changer de groupe de sécurité",

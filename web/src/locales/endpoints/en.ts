@@ -17,7 +17,6 @@ export const endpoints = {
   smallestSize: "Smallest that holds the model",
   defaultNetwork: "Default network",
   endpointNetworkHint: "Every instance in this network can reach the endpoint. It cannot be changed later.",
-  enterName: "Enter a name.",
 
   // Details
   endpointNotFound: (name: string) => `Model endpoint ${name} does not exist or has been deleted.`,
@@ -87,7 +86,6 @@ export const endpoints = {
   addApiKeyHint: "The key is generated in this browser and shown once. Only its SHA-256 is stored.",
   newKeyNotice: (name: string) => `Save the API key “${name}” now. It cannot be shown again.`,
   keySaved: "I have saved it",
-  revoke: "Revoke",
   revokeApiKeyTitle: (name: string) => `Revoke API key ${name}?`,
   revokeApiKeyHint: "Its running requests will be ended. The key is no longer accepted once the endpoint is active again.",
 

@@ -21,7 +21,6 @@ export const endpoints: typeof en = {
   smallestSize: "La plus petite adaptée au modèle",
   defaultNetwork: "Réseau par défaut",
   endpointNetworkHint: "Toutes les instances de ce réseau peuvent joindre l’endpoint. Ce choix est définitif.",
-  enterName: "Saisissez un nom.",
 
   // Details
   endpointNotFound: (name) => `L’endpoint d’inférence ${name} n’existe pas ou a été supprimé.`,
@@ -92,7 +91,6 @@ export const endpoints: typeof en = {
   addApiKeyHint: "La clé est générée dans ce navigateur et affichée une seule fois. Seule son empreinte SHA-256 est conservée.",
   newKeyNotice: (name) => `Enregistrez la clé d’API « ${name} » maintenant. Elle ne pourra plus être affichée.`,
   keySaved: "Je l’ai enregistrée",
-  revoke: "Révoquer",
   revokeApiKeyTitle: (name) => `Révoquer la clé d’API ${name} ?`,
   revokeApiKeyHint: "Ses requêtes en cours seront interrompues. La clé sera refusée dès que l’endpoint sera de nouveau actif.",
 

@@ -7,7 +7,6 @@ export const region = {
   awaitingPlacement: "Awaiting placement",
   readyHosts: "Hosts ready",
   memory: "Memory",
-  disk: "Disk",
   allocated: "Allocated",
   overdue: (count: string) => `Overdue resources: ${count}`,
   step: "Step",

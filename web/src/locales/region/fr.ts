@@ -9,7 +9,6 @@ export const region: typeof en = {
   awaitingPlacement: "En attente de placement",
   readyHosts: "Hôtes disponibles",
   memory: "Mémoire",
-  disk: "Disque",
   allocated: "Ressources allouées",
   overdue: (count: string) => `Ressources en retard : ${count}`,
   step: "Étape",

@@ -6,7 +6,6 @@ export const routing = {
     "A NAT gateway lets the instances of its subnets reach the internet from one fixed address. It accepts no inbound connections.",
   noGateways: "No NAT gateways yet. Create one if an external service admits only known addresses.",
   createGateway: "Create NAT gateway",
-  enterName: "Enter a name.",
   subnets: "Subnets",
   reroutingWarning:
     "The default route of the subnets will lead to this gateway, which ends their open connections to the internet. This applies only to the IP version of its public IP.",
@@ -14,11 +13,9 @@ export const routing = {
   existingPublicIp: "Existing public IP (optional)",
   existingPublicIpHint:
     "The name of an unattached public IP. By default, an IPv4 address is allocated, and later released with the gateway.",
-  securityGroup: "Security group",
   noSecurityGroup: "None: allow all connections",
   securityGroupHint: "Its inbound rules must admit the instances, and its outbound rules must allow their destinations.",
   gatewayNotFound: (name: string) => `NAT gateway ${name} does not exist or has been deleted.`,
-  nic: "Network interface",
   showRoutes: "Show routes",
   deleteGatewayHint: "The connections through the gateway end. The default routes that it replaced at its creation are restored.",
   usedByGateway: (name: string) =>
@@ -29,7 +26,6 @@ export const routing = {
   routeTable: (name: string) => `Route table ${name}`,
   noRouteTables: "This network has no route table.",
   routesNote: "The most specific route applies. Traffic within the network needs no route.",
-  destination: "Destination",
   destinationHint: "A CIDR block or a single address. The default routes are 0.0.0.0/0 and ::/0.",
   target: "Target",
   targetType: "Type of target",
@@ -45,7 +41,6 @@ export const routing = {
   changeTargetTitle: (destination: string) => `Change the target of ${destination}`,
   chooseOtherTarget: "Choose another target.",
   changeTargetHint: "Open connections that use this route may end.",
-  remove: "Remove",
   removeRouteTitle: (destination: string) => `Remove the route to ${destination}?`,
   removeRouteHint: "Its traffic then takes a less specific route, such as the default route, or is dropped if there is none.",
 };

@@ -8,7 +8,6 @@ export const routing: typeof en = {
     "Une passerelle NAT permet aux instances de ses sous-réseaux d’accéder à Internet depuis une même adresse fixe. Elle n’accepte aucune connexion entrante.",
   noGateways: "Aucune passerelle NAT pour le moment. Créez-en une si un service externe n’autorise que des adresses connues.",
   createGateway: "Créer une passerelle NAT",
-  enterName: "Saisissez un nom.",
   subnets: "Sous-réseaux",
   reroutingWarning:
     "La route par défaut des sous-réseaux passera par cette passerelle, ce qui interrompra leurs connexions à Internet en cours. Seule la famille d’adresses de son IP publique (IPv4 ou IPv6) est concernée.",
@@ -16,11 +15,9 @@ export const routing: typeof en = {
   existingPublicIp: "IP publique existante (facultatif)",
   existingPublicIpHint:
     "Le nom d’une IP publique non attachée. Par défaut, une adresse IPv4 est attribuée, puis libérée avec la passerelle.",
-  securityGroup: "Groupe de sécurité",
   noSecurityGroup: "Aucun : tout autoriser",
   securityGroupHint: "Ses règles entrantes doivent autoriser les instances, et ses règles sortantes leurs destinations.",
   gatewayNotFound: (name) => `La passerelle NAT ${name} n’existe pas ou a été supprimée.`,
-  nic: "Interface réseau",
   showRoutes: "Voir les routes",
   deleteGatewayHint:
     "Les connexions qui passent par la passerelle seront interrompues. Les routes par défaut remplacées lors de sa création seront rétablies.",
@@ -32,7 +29,6 @@ export const routing: typeof en = {
   routeTable: (name) => `Table de routage ${name}`,
   noRouteTables: "Ce réseau n’a pas de table de routage.",
   routesNote: "La route la plus spécifique s’applique. Le trafic interne au réseau ne nécessite aucune route.",
-  destination: "Destination",
   destinationHint: "Un bloc CIDR ou une adresse. Les routes par défaut sont 0.0.0.0/0 et ::/0.",
   target: "Cible",
   targetType: "Type de cible",
@@ -48,7 +44,6 @@ export const routing: typeof en = {
   changeTargetTitle: (destination) => `Changer la cible de ${destination}`,
   chooseOtherTarget: "Choisissez une autre cible.",
   changeTargetHint: "Les connexions en cours qui empruntent cette route risquent d’être interrompues.",
-  remove: "Retirer",
   removeRouteTitle: (destination) => `Retirer la route vers ${destination} ?`,
   removeRouteHint:
     "Son trafic empruntera une route moins spécifique, comme la route par défaut, ou sera rejeté s’il n’en existe aucune.",

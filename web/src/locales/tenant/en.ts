@@ -2,7 +2,6 @@
 
 export const tenant = {
   // Instances
-  automatic: "Automatic",
   managedInstance: "A model endpoint manages this instance. Change or delete it there.",
   openEndpoint: (endpoint: string) => `Open endpoint ${endpoint}`,
   managedBy: (endpoint: string) => `Managed by endpoint ${endpoint}`,
@@ -101,7 +100,6 @@ export const tenant = {
   wholeInstance: "Instance (all volumes)",
   quiesce: "Freeze file systems first",
   quiesceHint: "Freezes them for up to 5 seconds. Requires qemu-guest-agent in the guest.",
-  destination: "Destination",
   operatorStorage: "Operator’s backup storage",
   lastBackup: "Last backup",
   verified: "Verified",
@@ -188,7 +186,6 @@ export const tenant = {
   addKey: "Add key",
   addKeyTitle: (name: string) => `Add a key to ${name}`,
   addKeyHint: "The private key is generated in this browser and saved only on your computer. Existing keys remain valid.",
-  revoke: "Revoke",
   revokeKeyTitle: (key: string) => `Revoke key ${key}?`,
   revokeKeyHint: "Applications that use this key will lose access immediately.",
 
@@ -206,8 +203,6 @@ export const tenant = {
   checkConnection: "Check",
   from: "Source",
   to: "Destination",
-  protocol: "Protocol",
-  port: "Port",
   allowed: "allowed",
   blocked: "blocked",
   outcomeUnknown: "unknown",
@@ -275,7 +270,6 @@ export const tenant = {
   launchAfterPull: "Keep this page open. The instance is created once its image has been downloaded.",
   operatingSystem: "Operating system",
   sizeAndDisk: "Size and disk",
-  disk: "Disk",
   login: "Login",
   connectivity: "Connectivity",
   summary: "Summary",
@@ -337,7 +331,6 @@ export const tenant = {
   publicIpHint: "Makes the instance reachable from the internet, subject to its security group.",
   powerSince: { on: "Running for", off: "Stopped for" },
   privateIps: "Private IPs",
-  securityGroup: "Security group",
   userData: "User data",
   userDataHint: "Read by cloud-init on first boot. Visible to members with read access.",
   instanceNotFound: (name: string) => `Instance ${name} does not exist or has been deleted.`,
@@ -354,7 +347,6 @@ export const tenant = {
   owner: "Owner",
   ownersOnly: "Only the tenant’s owners can invite and remove members.",
   inviteMember: "Invite a member",
-  invite: "Invite",
   inviteMemberHint: (left: number) =>
     `You get a link to send to this person, who can join with a new or an existing account. Invitations left: ${left}.`,
   noInvitationsLeft: "This tenant has no invitations left. Remove an invited member, or ask your operator.",

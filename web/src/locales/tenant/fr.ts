@@ -4,7 +4,6 @@ import type { tenant as en } from "./en";
 
 export const tenant: typeof en = {
   // Instances
-  automatic: "Automatique",
   managedInstance:
     "Cette instance est gérée par un endpoint d’inférence. Elle ne se modifie et ne se supprime que depuis celui-ci.",
   openEndpoint: (endpoint) => `Ouvrir l’endpoint ${endpoint}`,
@@ -106,7 +105,6 @@ export const tenant: typeof en = {
   wholeInstance: "Instance (tous les volumes)",
   quiesce: "Geler les systèmes de fichiers au préalable",
   quiesceHint: "Le gel dure 5 secondes au maximum. Nécessite qemu-guest-agent dans l’instance.",
-  destination: "Destination",
   operatorStorage: "Stockage de l’opérateur",
   lastBackup: "Dernière sauvegarde",
   verified: "Vérifiée",
@@ -205,7 +203,6 @@ export const tenant: typeof en = {
   addKeyTitle: (name) => `Ajouter une clé à ${name}`,
   addKeyHint:
     "La clé privée est générée dans ce navigateur et enregistrée uniquement sur votre ordinateur. Les clés existantes restent valides.",
-  revoke: "Révoquer",
   revokeKeyTitle: (key) => `Révoquer la clé ${key} ?`,
   revokeKeyHint: "Les applications qui utilisent cette clé perdront immédiatement leur accès.",
 
@@ -225,8 +222,6 @@ export const tenant: typeof en = {
   checkConnection: "Vérifier",
   from: "Source",
   to: "Destination",
-  protocol: "Protocole",
-  port: "Port",
   allowed: "autorisé",
   blocked: "bloqué",
   outcomeUnknown: "inconnu",
@@ -295,7 +290,6 @@ export const tenant: typeof en = {
   launchAfterPull: "Gardez cette page ouverte : l’instance sera créée dès que son image sera téléchargée.",
   operatingSystem: "Système d’exploitation",
   sizeAndDisk: "Taille et disque",
-  disk: "Disque",
   login: "Connexion",
   connectivity: "Connectivité",
   summary: "Récapitulatif",
@@ -359,7 +353,6 @@ export const tenant: typeof en = {
   publicIpHint: "Rend l’instance accessible depuis Internet, selon les règles de son groupe de sécurité.",
   powerSince: { on: "Allumée depuis", off: "Éteinte depuis" },
   privateIps: "IP privées",
-  securityGroup: "Groupe de sécurité",
   userData: "Données utilisateur",
   userDataHint: "Lues par cloud-init au premier démarrage. Visibles par les membres disposant d’un accès en lecture.",
   instanceNotFound: (name) => `L’instance ${name} n’existe pas ou a été supprimée.`,
@@ -376,7 +369,6 @@ export const tenant: typeof en = {
   owner: "Propriétaire",
   ownersOnly: "Seuls les propriétaires de l’organisation peuvent inviter ou retirer des membres.",
   inviteMember: "Inviter un membre",
-  invite: "Inviter",
   inviteMemberHint: (left) =>
     `Vous obtiendrez un lien à transmettre à cette personne, qui pourra créer un compte ou utiliser le sien. Invitations restantes : ${left}.`,
   noInvitationsLeft: "Cette organisation a épuisé ses invitations. Retirez un membre invité ou contactez votre opérateur.",

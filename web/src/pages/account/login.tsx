@@ -8,7 +8,7 @@ import { Button, ErrorNotice } from "../../components/button";
 import { LOGIN_COMMAND } from "../../components/commands";
 import { useTask } from "../../components/dialog";
 import { Fact } from "../../components/fact";
-import { TextField } from "../../components/field";
+import { LiteralField } from "../../components/field";
 import { dateTime } from "../../components/format";
 import { useSession } from "../../components/frame";
 import { setQuery, useUrl } from "../../components/router";
@@ -50,7 +50,7 @@ function LoginByCode({ code }: { code: string }) {
       <p>
         {t.enterLoginCode} <code>{LOGIN_COMMAND}</code>
       </p>
-      <TextField label={t.loginCode} required maxLength={32} autocomplete="off" spellcheck={false} value={typed} onValue={setTyped} />
+      <LiteralField label={t.loginCode} required maxLength={32} value={typed} onValue={setTyped} />
       <ErrorNotice>{problem}</ErrorNotice>
       <Button type="submit" kind="main">
         {t.continue}

@@ -9,7 +9,7 @@ import { RequestButton } from "../../components/action-buttons";
 import { NameChoices } from "../../components/choices";
 import { cliIn } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
-import { Checkbox, Select, TextField } from "../../components/field";
+import { Checkbox, Select, TextField, type Binding } from "../../components/field";
 import { dateTime } from "../../components/format";
 import { useSession } from "../../components/frame";
 import { Table } from "../../components/listing";
@@ -25,7 +25,7 @@ const describeRole = (role: string) => t.roleDescriptions[role as keyof typeof t
 /** Returns the title of a role, which is its description up to the colon. */
 export const roleTitle = (role: string) => describeRole(role).replace(/\s?:.*/, "");
 
-export const RoleField = ({ roles, ...field }: { roles: readonly string[]; value: string; onValue: (role: string) => void }) => (
+export const RoleField = ({ roles, ...field }: Binding & { roles: readonly string[] }) => (
   <Select label={t.role} options={roles.map((role) => [role, describeRole(role)])} {...field} />
 );
 

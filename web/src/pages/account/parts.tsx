@@ -5,7 +5,7 @@ import { call } from "../../api/call";
 import { answerCeremony, runCeremony } from "../../api/passkeys";
 import type { Ceremony, FinishCeremony } from "../../api/resource";
 import { whoAmI } from "../../api/session";
-import { TextField } from "../../components/field";
+import { TextField, type Binding } from "../../components/field";
 import { Logo } from "../../components/logo";
 import { t } from "../../locales/account";
 
@@ -32,7 +32,7 @@ export async function confirmAs(subject: string): Promise<FinishCeremony> {
   return answerCeremony(begun).catch(explainRefusal);
 }
 
-export const PasskeyName = (field: { value: string; onValue: (name: string) => void }) => (
+export const PasskeyName = (field: Binding) => (
   <TextField label={t.passkeyName} hint={t.passkeyNameHint} required maxLength={64} autocomplete="off" {...field} />
 );
 

@@ -9,7 +9,7 @@ import type { PasskeySupport } from "../../api/resource";
 import { awaitsDecision } from "../../api/session";
 import { Button, ErrorNotice } from "../../components/button";
 import { useTask } from "../../components/dialog";
-import { TextField } from "../../components/field";
+import { LiteralField, TextField } from "../../components/field";
 import { navigate } from "../../components/router";
 import { t } from "../../locales/account";
 import { PasskeyName, SignInPanel, ceremony } from "./parts";
@@ -73,7 +73,7 @@ export function Recovery({ onSignedIn, onBack }: { onSignedIn: () => Promise<voi
       <form onSubmit={(event) => (event.preventDefault(), void run(recover))}>
         <p>{t.recoveryIntro}</p>
         <TextField label={t.userName} required spellcheck={false} value={user} onValue={setUser} />
-        <TextField label={t.recoveryCode} required autocomplete="off" spellcheck={false} value={secret} onValue={setSecret} />
+        <LiteralField label={t.recoveryCode} required value={secret} onValue={setSecret} />
         <PasskeyName value={name} onValue={setName} />
         <ErrorNotice>{problem}</ErrorNotice>
         <Button type="submit" kind="main" busy={busy} disabledReason={!navigator.credentials && t.passkeysUnsupported}>

@@ -8,7 +8,7 @@ import { listFirstOrEmpty } from "../../api/call";
 import { useLoaded } from "../../api/poll";
 import type { User } from "../../api/resource";
 import { Button } from "../../components/button";
-import { Select, TextField } from "../../components/field";
+import { LiteralField, Select } from "../../components/field";
 import { t } from "../../locales/account";
 
 export const USERS = "rempart.identity/v1/users";
@@ -56,12 +56,13 @@ export function useSubjects(label: string, people: readonly Person[], isList = f
       {people.length > 0 && (
         <Select
           label={t.person}
-          options={[["", t.choosePerson], ...options]}
           value={offered.find(({ subject }) => subject === subjects[0])?.subject ?? ""}
           onValue={(chosen) => setSubjects(isList ? [...subjects, chosen] : [chosen])}
+          empty={t.choosePerson}
+          options={options}
         />
       )}
-      <TextField label={label} hint={t.subjectHint} required autocomplete="off" spellcheck={false} value={text} onValue={setText} />
+      <LiteralField label={label} hint={t.subjectHint} required value={text} onValue={setText} />
       {doubts.map(({ entered, other }, position) => (
         <div key={position} class="notice busy" role="status">
           <p>{t.notAnAccount(entered, personLabel(other))}</p>

@@ -7,7 +7,7 @@ import { collection, type Scope } from "../../api/path";
 import type { ConfigureBalancer } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { Button } from "../../components/button";
-import { NameChoices, NameSelect } from "../../components/choices";
+import { NameChoices, NetworkSelect } from "../../components/choices";
 import { Checkbox, NameField } from "../../components/field";
 import { parseLabels } from "../../components/label-lines";
 import { WorkflowButton } from "../../components/workflow";
@@ -69,21 +69,8 @@ export function CreateBalancer({ scope, onCreated }: { scope: Scope; onCreated: 
       equivalents={() => ({ rempart: configureCommand(ref, body) })}
       onDone={() => onCreated(name)}
     >
-      <NameField
-        label={t.name}
-        value={name}
-        onValue={setName}
-        placeholder={EXAMPLE_NAME}
-        hint={t.balancerNameHint(name || EXAMPLE_NAME)}
-      />
-      <NameSelect
-        label={t.network}
-        collection={collection("networks", scope)}
-        empty={t.automatic}
-        value={network}
-        onValue={setNetwork}
-        hint={t.balancerNetworkHint}
-      />
+      <NameField value={name} onValue={setName} placeholder={EXAMPLE_NAME} hint={t.balancerNameHint(name || EXAMPLE_NAME)} />
+      <NetworkSelect scope={scope} empty={t.automatic} value={network} onValue={setNetwork} hint={t.balancerNetworkHint} />
       <PortList ports={ports} hasTls={settings.tls} onPorts={setPorts} />
       <OptionFields scope={scope} modes={modes} value={options} onValue={setOptions} />
       <div class="member-choices">

@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import type { Frontend, HealthCheck, HealthCheckChange, NetworkLoadBalancer } from "../../api/resource";
-import { Checkbox, TextField } from "../../components/field";
+import { Checkbox, NumberField, TextField, bindingsOf, type Binding } from "../../components/field";
 import { t } from "../../locales/balancers";
 import { ConfigureButton } from "./configure";
 
@@ -49,33 +49,30 @@ export function describeCheck({ port: ownPort, target }: Pick<Frontend, "port" |
   return t.checkSummary(probe, interval, timeout, retry);
 }
 
-interface CheckFieldsProps {
+interface CheckFieldsProps extends Binding<CheckForm> {
   /** Whether the check is that of a route, to which the hints about other ports do not apply. */
   isRoute?: boolean;
   /** The form as it was opened. */
   before: CheckForm;
-  value: CheckForm;
-  onValue: (value: CheckForm) => void;
 }
 
 export function CheckFields({ isRoute, before, value, onValue }: CheckFieldsProps) {
+  const { bind, tick } = bindingsOf(value, onValue);
   return (
     <>
-      <Checkbox label={t.checkMembers} hint={t.checkHint} checked={value.isOn} onValue={(isOn) => onValue({ ...value, isOn })} />
+      <Checkbox label={t.checkMembers} hint={t.checkHint} {...tick("isOn")} />
       {value.isOn && (
         <div class="columns">
           {SETTINGS.map(({ field, initial, ...range }) => (
             // An omitted setting keeps its value, so only the port can be cleared.
-            <TextField
+            <NumberField
               key={field}
               label={t.checkFields[field]}
-              type="number"
               {...range}
               required={field !== "port" && Boolean(before[field])}
               placeholder={initial ?? t.targetPort}
               hint={field === "port" && !isRoute && t.checkPortHint}
-              value={value[field]}
-              onValue={(text) => onValue({ ...value, [field]: text })}
+              {...bind(field)}
             />
           ))}
         </div>
@@ -85,22 +82,11 @@ export function CheckFields({ isRoute, before, value, onValue }: CheckFieldsProp
           label={t.checkPath}
           hint={isRoute ? t.checkPathHint : `${t.checkPathHint} ${t.checkPathPorts}`}
           spellcheck={false}
-          value={value.path}
-          onValue={(path) => onValue({ ...value, path })}
+          {...bind("path")}
         />
       )}
-      {value.isOn && value.path && (
-        <TextField
-          label={t.checkHost}
-          hint={t.checkHostHint}
-          spellcheck={false}
-          value={value.host}
-          onValue={(host) => onValue({ ...value, host })}
-        />
-      )}
-      {value.isOn && (
-        <Checkbox label={t.checkTls} hint={t.checkTlsHint} checked={value.tls} onValue={(tls) => onValue({ ...value, tls })} />
-      )}
+      {value.isOn && value.path && <TextField label={t.checkHost} hint={t.checkHostHint} spellcheck={false} {...bind("host")} />}
+      {value.isOn && <Checkbox label={t.checkTls} hint={t.checkTlsHint} {...tick("tls")} />}
     </>
   );
 }

@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import type { ConfigureBalancer, FrontendTarget, NetworkLoadBalancer } from "../../api/resource";
-import { Checkbox, TextArea, TextField } from "../../components/field";
+import { Checkbox, TextArea, TextField, bindingsOf, type Binding } from "../../components/field";
 import { t } from "../../locales/balancers";
 import { ConfigureButton } from "./configure";
 import { sendsProxyHeader, servesHttp } from "./modes";
@@ -34,43 +34,27 @@ export const describeMemberSettings = (target: FrontendTarget) =>
     field === "tls" ? t.memberTlsSummary(target.tlsCaCertificate && target.tlsServerName) : t.memberSwitches[field],
   );
 
-interface FieldsProps {
+interface FieldsProps extends Binding<MemberSettings> {
   /** Whether a port has HTTP or HTTPS, rather than only the PROXY protocol. */
   hasHttp: boolean;
-  value: MemberSettings;
-  onValue: (value: MemberSettings) => void;
 }
 
-export const MemberSettingsFields = ({ hasHttp, value, onValue }: FieldsProps) => (
-  <>
-    {switchesFor(hasHttp).map((field) => (
-      <Checkbox
-        key={field}
-        label={t.memberSwitches[field]}
-        hint={t.memberSwitchHints[field]}
-        checked={value[field]}
-        onValue={(isOn) => onValue({ ...value, [field]: isOn })}
-      />
-    ))}
-    {hasHttp && value.tls && (
-      <>
-        <TextField
-          label={t.serverName}
-          hint={t.serverNameHint}
-          spellcheck={false}
-          value={value.tlsServerName}
-          onValue={(tlsServerName) => onValue({ ...value, tlsServerName })}
-        />
-        <TextArea
-          label={t.caCertificate}
-          hint={t.caCertificateHint}
-          value={value.tlsCaCertificate}
-          onValue={(tlsCaCertificate) => onValue({ ...value, tlsCaCertificate })}
-        />
-      </>
-    )}
-  </>
-);
+export function MemberSettingsFields({ hasHttp, value, onValue }: FieldsProps) {
+  const { bind, tick } = bindingsOf(value, onValue);
+  return (
+    <>
+      {switchesFor(hasHttp).map((field) => (
+        <Checkbox key={field} label={t.memberSwitches[field]} hint={t.memberSwitchHints[field]} {...tick(field)} />
+      ))}
+      {hasHttp && value.tls && (
+        <>
+          <TextField label={t.serverName} hint={t.serverNameHint} spellcheck={false} {...bind("tlsServerName")} />
+          <TextArea label={t.caCertificate} hint={t.caCertificateHint} {...bind("tlsCaCertificate")} />
+        </>
+      )}
+    </>
+  );
+}
 
 export function EditMemberSettings({ view }: { view: NetworkLoadBalancer }) {
   const { frontends } = view.spec;

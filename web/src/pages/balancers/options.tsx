@@ -7,7 +7,7 @@ import type { Certificate, ConfigureBalancer, Frontend, NetworkLoadBalancer, Por
 import { useWatch } from "../../api/watch";
 import { NameChoices } from "../../components/choices";
 import { DomainsField, parseDomains } from "../../components/domains-field";
-import { Checkbox, TextField } from "../../components/field";
+import { Checkbox, NumberField, bindingsOf, type Binding } from "../../components/field";
 import { t } from "../../locales/balancers";
 import { certificateUrl } from "../certificates/parts";
 import { ConfigureButton } from "./configure";
@@ -53,37 +53,24 @@ export function optionsChange(modes: readonly PortMode[], before: OptionsForm, a
   return change;
 }
 
-interface FieldsProps {
+interface FieldsProps extends Binding<OptionsForm> {
   scope: Scope;
   /** The form as it was opened. An omitted option keeps its value, so a text that was set cannot be cleared. */
   before?: OptionsForm;
-  value: OptionsForm;
-  onValue: (value: OptionsForm) => void;
 }
 
 export function HttpsFields({ scope, before, value, onValue }: FieldsProps) {
+  const { bind, tick } = bindingsOf(value, onValue);
   return (
     <>
       <NameChoices
         label={t.existingCertificates}
         collection={collection("certificates", scope)}
         isOffered={(certificate) => !managerOf(certificate)}
-        value={value.certificates}
-        onValue={(certificates) => onValue({ ...value, certificates })}
+        {...bind("certificates")}
       />
-      <DomainsField
-        label={t.automaticDomains}
-        hint={t.domainsHint}
-        required={Boolean(before?.domains)}
-        value={value.domains}
-        onValue={(domains) => onValue({ ...value, domains })}
-      />
-      <Checkbox
-        label={t.redirect}
-        hint={t.redirectHint}
-        checked={value.redirectToHttps}
-        onValue={(redirectToHttps) => onValue({ ...value, redirectToHttps })}
-      />
+      <DomainsField label={t.automaticDomains} hint={t.domainsHint} required={Boolean(before?.domains)} {...bind("domains")} />
+      <Checkbox label={t.redirect} hint={t.redirectHint} {...tick("redirectToHttps")} />
     </>
   );
 }
@@ -91,37 +78,23 @@ export function HttpsFields({ scope, before, value, onValue }: FieldsProps) {
 /** Shows the fields that apply to ports with these protocols. */
 export function OptionFields({ modes, ...props }: FieldsProps & { modes: readonly PortMode[] }) {
   const { before, value, onValue } = props;
+  const { bind, tick } = bindingsOf(value, onValue);
   return (
     <>
       {modes.includes("https") && <HttpsFields {...props} />}
       {modes.some(isHttp) && (
         <>
-          <Checkbox
-            label={t.stickySessions}
-            hint={t.stickySessionsHint}
-            checked={value.stickySessions}
-            onValue={(stickySessions) => onValue({ ...value, stickySessions })}
-          />
-          <TextField
+          <Checkbox label={t.stickySessions} hint={t.stickySessionsHint} {...tick("stickySessions")} />
+          <NumberField
             label={t.idleTimeout}
-            type="number"
-            min={1}
             max={3600}
             placeholder="60"
             required={Boolean(before?.idleTimeout)}
-            value={value.idleTimeout}
-            onValue={(idleTimeout) => onValue({ ...value, idleTimeout })}
+            {...bind("idleTimeout")}
           />
         </>
       )}
-      {modes.includes("tcp") && (
-        <Checkbox
-          label={t.proxyProtocol}
-          hint={t.proxyProtocolHint}
-          checked={value.proxyProtocol}
-          onValue={(proxyProtocol) => onValue({ ...value, proxyProtocol })}
-        />
-      )}
+      {modes.includes("tcp") && <Checkbox label={t.proxyProtocol} hint={t.proxyProtocolHint} {...tick("proxyProtocol")} />}
     </>
   );
 }

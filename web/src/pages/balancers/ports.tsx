@@ -4,7 +4,7 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import type { Scope } from "../../api/path";
 import type { Frontend, NetworkLoadBalancer, PortMapping, PortMode } from "../../api/resource";
-import { Select, TextField } from "../../components/field";
+import { NumberField, Select, bindingsOf, type Binding } from "../../components/field";
 import { Table } from "../../components/listing";
 import { t } from "../../locales/balancers";
 import { AdmitField } from "./admission";
@@ -38,27 +38,22 @@ function withProtocol(form: PortForm, protocol: PortMode): PortForm {
   return { ...form, protocol, port: (isUsual && USUAL_PORTS[protocol]) || form.port };
 }
 
-interface PortFieldsProps {
+interface PortFieldsProps extends Binding<PortForm> {
   /** The name of the group of fields, for screen readers. */
   label: string;
   /** Whether the members are reached by TLS, which changes the default target port. */
   hasTls: boolean;
-  value: PortForm;
-  onValue: (value: PortForm) => void;
   /** A button after the fields. */
   children?: ComponentChildren;
 }
 
 export function PortFields({ label, hasTls, value, onValue, children }: PortFieldsProps) {
-  const bind = (field: keyof PortForm) => ({
-    value: value[field],
-    onValue: (text: string) => onValue({ ...value, [field]: text }),
-  });
+  const { bind } = bindingsOf(value, onValue);
   const defaultTarget = value.protocol === "https" && !hasTls ? "80" : t.samePort;
   return (
     <div class="port-fields" role="group" aria-label={label}>
-      <TextField label={t.port} type="number" min={1} max={65535} required {...bind("port")} />
-      <TextField label={t.targetPort} type="number" min={1} max={65535} placeholder={defaultTarget} {...bind("targetPort")} />
+      <NumberField label={t.port} max={65535} required {...bind("port")} />
+      <NumberField label={t.targetPort} max={65535} placeholder={defaultTarget} {...bind("targetPort")} />
       <Select
         label={t.protocol}
         options={Object.entries(t.protocols)}

@@ -5,7 +5,7 @@ import { collection, nameOf, type Scope } from "../../api/path";
 import type { ConfigureBalancer, Frontend, FrontendTarget, HttpRoute, NetworkLoadBalancer } from "../../api/resource";
 import { NameChoices } from "../../components/choices";
 import { actionsColumn } from "../../components/columns";
-import { TextField } from "../../components/field";
+import { NumberField, TextField, bindingsOf, type Binding } from "../../components/field";
 import { asLines, parseLabels } from "../../components/label-lines";
 import { Table } from "../../components/listing";
 import { Section } from "../../components/section";
@@ -120,35 +120,28 @@ export function Routes({ view, scope }: Props) {
   );
 }
 
-interface FieldsProps {
+interface FieldsProps extends Binding<RouteForm> {
   scope: Scope;
   /** The form as it was opened. */
   before: RouteForm;
-  value: RouteForm;
-  onValue: (value: RouteForm) => void;
 }
 
 function RouteFields({ scope, before, value, onValue }: FieldsProps) {
-  const bind = <Field extends keyof RouteForm>(field: Field) => ({
-    value: value[field],
-    onValue: (changed: RouteForm[Field]) => onValue({ ...value, [field]: changed }),
-  });
+  const { bind, tick } = bindingsOf(value, onValue);
   return (
     <>
       <div class="member-choices">
         <NameChoices label={t.members} collection={collection("instances", scope)} {...bind("members")} />
       </div>
       <LabelsField {...bind("labels")} />
-      <TextField
+      <NumberField
         label={t.targetPort}
-        type="number"
-        min={1}
         max={65535}
         required={Boolean(before.targetPort)}
         hint={!before.targetPort && t.routePortHint}
         {...bind("targetPort")}
       />
-      <AdmitField checked={value.admit} onValue={bind("admit").onValue} />
+      <AdmitField {...tick("admit")} />
       <details class="more-settings">
         <summary>{t.memberSettings}</summary>
         <MemberSettingsFields hasHttp {...bind("settings")} />

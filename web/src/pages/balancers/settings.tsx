@@ -1,33 +1,22 @@
 // The member labels and the security group of a load balancer: their form fields, and the dialogs that change them.
 
 import { useState } from "preact/hooks";
-import { collection, nameOf, type Scope } from "../../api/path";
+import { nameOf, type Scope } from "../../api/path";
 import type { NetworkLoadBalancer } from "../../api/resource";
-import { NameSelect } from "../../components/choices";
-import { TextArea } from "../../components/field";
+import { GroupSelect } from "../../components/choices";
+import { TextArea, type Binding } from "../../components/field";
 import { asLines, parseLabels } from "../../components/label-lines";
 import { Chips } from "../../components/values";
 import { t } from "../../locales/balancers";
 import { ConfigureButton } from "./configure";
 import { proxiedPorts, sourceNote } from "./modes";
 
-interface Field {
-  value: string;
-  onValue: (value: string) => void;
-}
-
-export const LabelsField = (field: Field) => (
+export const LabelsField = (field: Binding) => (
   <TextArea {...field} label={t.memberLabels} rows={2} placeholder="app=web" hint={t.memberLabelsHint} />
 );
 
-export const GroupField = ({ scope, ...field }: Field & { scope: Scope }) => (
-  <NameSelect
-    {...field}
-    label={t.securityGroup}
-    collection={collection("security-groups", scope)}
-    empty={t.noSecurityGroup}
-    hint={t.securityGroupHint}
-  />
+export const GroupField = ({ scope, ...field }: Binding & { scope: Scope }) => (
+  <GroupSelect scope={scope} {...field} empty={t.noSecurityGroup} hint={t.securityGroupHint} />
 );
 
 export function MemberLabels({ view }: { view: NetworkLoadBalancer }) {

@@ -37,7 +37,7 @@ export function RequestCertificate({ scope }: { scope: Scope }) {
       warns
       onCreated={(created) => navigate(certificateUrl(scope, nameOf(created)))}
     >
-      <NameField label={t.name} value={name} onValue={setName} placeholder="shop" />
+      <NameField value={name} onValue={setName} placeholder="shop" />
       <DomainsField label={t.domains} hint={t.domainsHint} required value={text} onValue={setText} />
       <p class="note">{t.requestCertificateHint}</p>
     </CreateButton>

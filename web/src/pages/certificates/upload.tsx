@@ -42,7 +42,7 @@ export function UploadCertificate({ scope, view }: { scope: Scope; view?: Certif
       onClosed={() => (setChain(undefined), setPrivateKey(undefined))}
       onDone={view ? undefined : () => navigate(certificateUrl(scope, name))}
     >
-      {!view && <NameField label={t.name} value={name} onValue={setName} placeholder="shop" />}
+      {!view && <NameField value={name} onValue={setName} placeholder="shop" />}
       <PemField label={t.certificate} hint={t.chainHint} onValue={setChain} />
       <PemField label={t.privateKey} hint={isReplacement ? t.keepPrivateKeyHint : t.privateKeyHint} onValue={setPrivateKey} />
       {isReplacement && <p class="note">{t.replaceCertificateHint}</p>}

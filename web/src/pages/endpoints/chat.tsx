@@ -5,7 +5,7 @@ import { usePermissionError, writePermission } from "../../api/dry-run";
 import type { ModelEndpoint } from "../../api/resource";
 import { Button, ErrorNotice } from "../../components/button";
 import { useTask } from "../../components/dialog";
-import { TextArea, TextField } from "../../components/field";
+import { NumberField, TextArea, TextField } from "../../components/field";
 import { number } from "../../components/format";
 import { Section } from "../../components/section";
 import { t } from "../../locales/endpoints";
@@ -154,7 +154,7 @@ function Composer({ view, apiKey, conversation, followsPrompt }: ComposerProps) 
         <summary>{t.chatOptions}</summary>
         <div class="columns">
           <TextArea label={t.systemPrompt} rows={2} value={systemPrompt} onValue={setSystemPrompt} />
-          <TextField label={t.maxAnswerTokens} type="number" min={1} value={maxTokens} onValue={setMaxTokens} />
+          <NumberField label={t.maxAnswerTokens} value={maxTokens} onValue={setMaxTokens} />
         </div>
       </details>
     </form>

@@ -5,7 +5,7 @@ import { useLoaded } from "../../api/poll";
 import type { Model, Sku } from "../../api/resource";
 import { listSkus } from "../../api/skus";
 import { useTick } from "../../api/tick";
-import { Select } from "../../components/field";
+import { Select, type Binding } from "../../components/field";
 import { mebibytes } from "../../components/format";
 import { t } from "../../locales/endpoints";
 import { describeSize, smallestFirst } from "../instances/sizes";
@@ -24,12 +24,7 @@ export const describeModel = ({ status: { file, license } }: Model) =>
     license ? t.licence(license) : t.unknownLicence,
   ].join(" · ");
 
-interface Choice {
-  value: string;
-  onValue: (name: string) => void;
-}
-
-export function ModelSelect({ models = [], ...field }: Choice & { models: readonly Model[] | undefined }) {
+export function ModelSelect({ models = [], ...field }: Binding & { models: readonly Model[] | undefined }) {
   const options = models.map((model) => [model.metadata.name, `${model.metadata.name} · ${describeModel(model)}`] as const);
   // On a phone the options are cut off, so the hint repeats the description.
   const chosen = models.find(({ metadata }) => metadata.name === field.value);
@@ -37,7 +32,7 @@ export function ModelSelect({ models = [], ...field }: Choice & { models: readon
 }
 
 /** Selects an instance SKU. With `isOptional`, the user can leave the choice to the server. */
-export function SkuSelect({ tenant, isOptional, ...field }: Choice & { tenant: string; isOptional?: boolean }) {
+export function SkuSelect({ tenant, isOptional, ...field }: Binding & { tenant: string; isOptional?: boolean }) {
   const skus = useLoaded(() => listSkus<Sku>("instances", tenant), [tenant]) ?? [];
   const options = smallestFirst(skus.filter(({ spec }) => !spec.gpu || spec.gpu.ram)).map((sku) => {
     const { metadata, spec } = sku;

@@ -5,7 +5,7 @@ import { createPermission } from "../../api/dry-run";
 import { collection, metadataOf, nameOf, type Scope } from "../../api/path";
 import type { ApiKey, Model, ModelEndpoint, Plan } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
-import { NameSelect } from "../../components/choices";
+import { NetworkSelect } from "../../components/choices";
 import { createdColumn, pageColumn, stateColumn } from "../../components/columns";
 import { cliIn, flag } from "../../components/commands";
 import { NameField } from "../../components/field";
@@ -97,17 +97,10 @@ function CreateEndpoint({ scope, models }: { scope: Scope; models: readonly Mode
       onOpen={() => (setName(""), setSecret(generateSecret()))}
       onDone={() => (rememberKey(ref, FIRST_KEY, secret, true), navigate(pageUrl(ref)))}
     >
-      <NameField maxLength={64} label={t.name} value={name} onValue={setName} placeholder="chat" hint={t.endpointNameHint} />
+      <NameField maxLength={64} value={name} onValue={setName} placeholder="chat" hint={t.endpointNameHint} />
       <ModelSelect models={models} value={model} onValue={setModel} />
       <SkuSelect tenant={scope.tenant} isOptional value={sku} onValue={setSku} />
-      <NameSelect
-        label={t.network}
-        collection={collection("networks", scope)}
-        empty={t.defaultNetwork}
-        value={network}
-        onValue={setNetwork}
-        hint={t.endpointNetworkHint}
-      />
+      <NetworkSelect scope={scope} empty={t.defaultNetwork} value={network} onValue={setNetwork} hint={t.endpointNetworkHint} />
     </WorkflowButton>
   );
 }

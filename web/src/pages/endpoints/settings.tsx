@@ -6,7 +6,7 @@ import { nameOf } from "../../api/path";
 import type { Model, ModelEndpoint, Serve } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { cliIn, flag } from "../../components/commands";
-import { TextField } from "../../components/field";
+import { NumberField } from "../../components/field";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/endpoints";
 import { ModelSelect, SkuSelect } from "./choices";
@@ -53,11 +53,9 @@ export function Settings({ view, models }: { view: ModelEndpoint; models: readon
       <div class="columns">
         {LIMITS.map(({ field }) => (
           // `serve` cannot return a limit to its default, so a limit that is set must keep a value.
-          <TextField
+          <NumberField
             key={field}
             label={t.limits[field]}
-            type="number"
-            min={1}
             required={spec[field] !== undefined}
             placeholder={spec[field] === undefined ? t.byDefault : ""}
             {...bind(field)}

@@ -10,15 +10,17 @@ import { ChangeButton } from "../../components/action-buttons";
 import { ErrorNotice } from "../../components/button";
 import { cliIn, terraform } from "../../components/commands";
 import { DialogButton, errorMessage } from "../../components/dialog";
-import { NameField, Select, TextField } from "../../components/field";
+import { NameField, Select, TextField, type Binding } from "../../components/field";
 import { t } from "../../locales/images";
 import { ImageCard, osOf } from "./card";
 
 const FORMATS = ["qcow2", "raw"];
 const INTERVALS = ["never", "daily", "weekly", "monthly"] as const;
 
-function RefreshField(field: { value: string; onValue: (value: string) => void }) {
-  return <Select label={t.refresh} hint={t.refreshHint} options={INTERVALS.map((item) => [item, t.intervals[item]])} {...field} />;
+function RefreshField(field: Binding) {
+  return (
+    <Select label={t.refresh} hint={t.refreshHint} options={INTERVALS.map((item) => [item, t.intervals[item]])} {...field} />
+  );
 }
 
 const refreshOf = (interval: string) => (interval === "never" ? undefined : interval);
@@ -90,11 +92,18 @@ export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }
         <>
           <TextField label={t.imageUrl} hint={t.imageUrlHint} placeholder="https://" required value={url} onValue={setUrl} />
           <TextField label={t.checksum} hint={t.checksumHint} required value={checksum} onValue={setChecksum} />
-          <Select label={t.format} options={FORMATS.map((item) => [item, item])} value={format} onValue={setFormat} />
-          <TextField label={t.loginName} hint={t.loginNameHint} required pattern="\w[\w.\-]{0,31}" value={user} onValue={setUser} />
+          <Select label={t.format} options={FORMATS} value={format} onValue={setFormat} />
+          <TextField
+            label={t.loginName}
+            hint={t.loginNameHint}
+            required
+            pattern="\w[\w.\-]{0,31}"
+            value={user}
+            onValue={setUser}
+          />
         </>
       )}
-      <NameField label={t.name} value={name} onValue={setName} />
+      <NameField value={name} onValue={setName} />
       {canRefresh && <RefreshField value={interval} onValue={chooseInterval} />}
     </DialogButton>
   );

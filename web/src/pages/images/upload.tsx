@@ -144,16 +144,8 @@ export function Upload({ tenant }: { tenant: string }) {
         <input type="file" accept=".qcow2,.raw,.img" onChange={(event) => chosen(event.currentTarget)} />
         <small>{t.imageFileHint}</small>
       </label>
-      <NameField label={t.name} value={name} onValue={setName} />
-      <Select
-        label={t.architecture}
-        value={architecture}
-        onValue={setArchitecture}
-        options={[
-          ["amd64", "amd64"],
-          ["arm64", "arm64"],
-        ]}
-      />
+      <NameField value={name} onValue={setName} />
+      <Select label={t.architecture} value={architecture} onValue={setArchitecture} options={["amd64", "arm64"]} />
       {progress !== undefined && <progress value={progress} max={1} aria-label={t.uploadImage} />}
     </DialogButton>
   );

@@ -10,7 +10,7 @@ import { useTask, errorMessage } from "../../components/dialog";
 import { Button, ErrorNotice } from "../../components/button";
 import { Commands } from "../../components/commands";
 import { DraftViews, useDraft } from "../../components/draft";
-import { Checkbox, Select, TextArea, NameField, TextField } from "../../components/field";
+import { Checkbox, NameField, NumberField, Select, TextArea } from "../../components/field";
 import { ResourcePicker } from "../../components/resource-picker";
 import { navigate, type Params } from "../../components/router";
 import { Section } from "../../components/section";
@@ -152,12 +152,13 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
   const submitDisabledReason =
     source === "image" && !catalogue.images.length
       ? t.noImages
-      : (draft.syntaxError ?? privateKeyError(fields.keys.pasted) ?? (exceeded ? t.errors.quotaExceeded(exceeded) : loginProblem));
-  const options = (names: string[]) => names.map((item) => [item, item] as const);
+      : (draft.syntaxError ??
+        privateKeyError(fields.keys.pasted) ??
+        (exceeded ? t.errors.quotaExceeded(exceeded) : loginProblem));
   return (
     <form class="launch" onSubmit={submit}>
       <div class="choose" inert={Boolean(progress)}>
-        <NameField label={t.name} value={name} onValue={setName} placeholder="web-1" hint={t.instanceNameHint} />
+        <NameField value={name} onValue={setName} placeholder="web-1" hint={t.instanceNameHint} />
         <DraftViews draft={draft}>
           <Section title={t.operatingSystem}>
             {source === "image" && (
@@ -194,9 +195,8 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
             <Sizes skus={catalogue.skus} usage={catalogue.usage} {...bind("sku")} />
             {source !== "bootVolume" && (
               <div class="columns">
-                <TextField
+                <NumberField
                   label={t.bootVolumeSize}
-                  type="number"
                   min={minimumGigabytes(image)}
                   max={1_000_000}
                   placeholder={image ? String(defaultGigabytes(image)) : t.sameAsSource}
@@ -205,11 +205,9 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
                 />
                 <Select
                   label={t.storageClass}
-                  options={[
-                    ["", image ? t.automatic : t.sameAsSource],
-                    ...catalogue.storageSkus.map((item) => [item.metadata.name, classLabel(item)] as const),
-                  ]}
                   {...bind("volumeSku")}
+                  empty={image ? t.automatic : t.sameAsSource}
+                  options={catalogue.storageSkus.map((item) => [item.metadata.name, classLabel(item)] as const)}
                 />
               </div>
             )}
@@ -235,7 +233,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
           </Section>
           <Section title={t.connectivity}>
             <div class="columns">
-              <Select label={t.network} options={[...options(catalogue.networks), ["", t.noNetwork]]} {...bind("network")} />
+              <Select label={t.network} options={[...catalogue.networks, ["", t.noNetwork]]} {...bind("network")} />
             </div>
             {network && <Checkbox label={t.publicIp} hint={t.publicIpHint} {...tick("publicIp")} />}
             {network && <Checkbox label={t.allowWeb} hint={t.allowWebHint} {...tick("allowWeb")} />}
@@ -244,8 +242,8 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
           <details>
             <summary>{t.advancedOptions}</summary>
             <div class="columns">
-              <Select label={t.zone} options={[["", t.automatic], ...options(catalogue.zones)]} {...bind("zone")} />
-              <Select label={t.securityGroup} options={options(catalogue.groups)} {...bind("group")} />
+              <Select label={t.zone} {...bind("zone")} empty={t.automatic} options={catalogue.zones} />
+              <Select label={t.securityGroup} options={catalogue.groups} {...bind("group")} />
             </div>
             {network && <GroupPreview key={fields.group} scope={scope} name={fields.group} />}
             <TextArea label={t.userData} rows={5} placeholder="#cloud-config" hint={t.userDataHint} {...bind("userData")} />

@@ -4,7 +4,7 @@ import { collection } from "../../api/path";
 import type { Launch } from "../../api/resource";
 import { ErrorNotice } from "../../components/button";
 import { NameChoices } from "../../components/choices";
-import { TextArea } from "../../components/field";
+import { TextArea, bindingsOf, type Binding } from "../../components/field";
 import { t } from "../../locales/tenant";
 
 export interface KeySelection {
@@ -34,30 +34,18 @@ export const keyFlags = ({ sshKeys, sshKeyNames = [] }: KeyOptions) => [
   Boolean(sshKeys) && "--ssh-key=id_ed25519.pub",
 ];
 
-interface Props {
+interface Props extends Binding<KeySelection> {
   tenant: string;
-  value: KeySelection;
-  onValue: (value: KeySelection) => void;
   /** A hint for the pasted keys that replaces the usual one. */
   hint?: string;
 }
 
 export function KeyFields({ tenant, value, onValue, hint = t.sshKeysHint }: Props) {
+  const { bind } = bindingsOf(value, onValue);
   return (
     <>
-      <NameChoices
-        label={t.storedKeys}
-        collection={collection("ssh-keys", { tenant })}
-        value={value.names}
-        onValue={(names) => onValue({ ...value, names })}
-      />
-      <TextArea
-        label={t.sshKeys}
-        value={value.pasted}
-        onValue={(pasted) => onValue({ ...value, pasted })}
-        placeholder="ssh-ed25519 AAAA…"
-        hint={hint}
-      />
+      <NameChoices label={t.storedKeys} collection={collection("ssh-keys", { tenant })} {...bind("names")} />
+      <TextArea label={t.sshKeys} placeholder="ssh-ed25519 AAAA…" hint={hint} {...bind("pasted")} />
       <ErrorNotice>{privateKeyError(value.pasted)}</ErrorNotice>
     </>
   );

@@ -7,7 +7,7 @@ import { collection, metadataOf, resolve, type Scope } from "../../api/path";
 import type { Instance, NetworkOptions, Nic } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { RequestButton } from "../../components/action-buttons";
-import { NameSelect } from "../../components/choices";
+import { GroupSelect, NetworkSelect } from "../../components/choices";
 import { nameColumn } from "../../components/columns";
 import { cliIn } from "../../components/commands";
 import { Checkbox } from "../../components/field";
@@ -72,20 +72,8 @@ function AttachNic({ view, scope }: { view: Instance; scope: Scope }) {
       />
       {!nic && (
         <>
-          <NameSelect
-            label={t.network}
-            collection={collection("networks", scope)}
-            empty={t.automatic}
-            value={network}
-            onValue={setNetwork}
-          />
-          <NameSelect
-            label={t.securityGroup}
-            collection={collection("security-groups", scope)}
-            empty={t.automatic}
-            value={group}
-            onValue={setGroup}
-          />
+          <NetworkSelect scope={scope} empty={t.automatic} value={network} onValue={setNetwork} />
+          <GroupSelect scope={scope} empty={t.automatic} value={group} onValue={setGroup} />
           <Checkbox label={t.publicIp} checked={publicIp} onValue={setPublicIp} hint={t.publicIpHint} />
         </>
       )}

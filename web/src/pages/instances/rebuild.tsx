@@ -6,7 +6,7 @@ import { useLoaded } from "../../api/poll";
 import type { Instance } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { cliIn, flag } from "../../components/commands";
-import { Select, TextArea } from "../../components/field";
+import { Select, TextArea, type Binding } from "../../components/field";
 import { deletionBlocker } from "../../components/resource";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
@@ -57,8 +57,8 @@ export function Rebuild({ view }: { view: Instance }) {
   );
 }
 
-function ImageSelect({ tenant, ...field }: { tenant: string; value: string; onValue: (image: string) => void }) {
+function ImageSelect({ tenant, ...field }: Binding & { tenant: string }) {
   const images = useLoaded(() => listImages(tenant), []) ?? [];
   const names = images.map((image) => imageName(image, images));
-  return <Select {...field} label={t.image} options={[["", t.currentImage], ...names.map((name) => [name, name] as const)]} />;
+  return <Select {...field} label={t.image} empty={t.currentImage} options={names} />;
 }

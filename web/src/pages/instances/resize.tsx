@@ -8,6 +8,7 @@ import type { Instance, Sku, Usages } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { RequestButton } from "../../components/action-buttons";
 import { cliIn } from "../../components/commands";
+import type { Binding } from "../../components/field";
 import { t } from "../../locales/tenant";
 import { useUsage } from "../quota";
 import { Sizes, smallestFirst } from "./sizes";
@@ -36,17 +37,7 @@ export function Resize({ view, size }: { view: Instance; size: Sku | undefined }
   );
 }
 
-function SizeOptions({
-  tenant,
-  now,
-  value,
-  onValue,
-}: {
-  tenant: string;
-  now: string;
-  value: string;
-  onValue: (sku: string) => void;
-}) {
+function SizeOptions({ tenant, now, value, onValue }: Binding & { tenant: string; now: string }) {
   const usage = useUsage(tenant);
   const skus = smallestFirst(useLoaded(() => listFirst<Sku>(skusOf("instances", { tenant })), [tenant]) ?? []);
   // The instance's current vCPUs, memory and GPUs are released, and it already counts towards the instance quota.

@@ -6,9 +6,9 @@ import { collection, skusOf } from "../../api/path";
 import { useLoaded } from "../../api/poll";
 import type { Backup, Restore } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
-import { NameSelect, useNames } from "../../components/choices";
+import { GroupSelect, NameSelect, NetworkSelect } from "../../components/choices";
 import { cliIn, flag } from "../../components/commands";
-import { Checkbox, NameField, Select } from "../../components/field";
+import { Checkbox, NameField } from "../../components/field";
 import { navigate } from "../../components/router";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
@@ -58,8 +58,13 @@ export function RestoreInstance({ view, blocked }: { view: Backup; blocked: stri
       onDone={() => navigate(`/t/${tenant}/w/${workspace}/instances/${name}`)}
     >
       <p>{t.restoreInstanceHint}</p>
-      <NameField label={t.name} value={name} onValue={setName} />
-      <WorkspaceSelect tenant={tenant} value={workspace} onValue={(name) => (setWorkspace(name), setNetwork(""), setGroup(""))} />
+      <NameField value={name} onValue={setName} />
+      <NameSelect
+        label={t.workspace}
+        collection={collection("workspaces", { tenant })}
+        value={workspace}
+        onValue={(name) => (setWorkspace(name), setNetwork(""), setGroup(""))}
+      />
       <Checkbox label={t.startAfterRestore} checked={start} onValue={setStart} />
       <details>
         <summary>{t.advancedOptions}</summary>
@@ -71,20 +76,8 @@ export function RestoreInstance({ view, blocked }: { view: Backup; blocked: stri
             value={sku}
             onValue={setSku}
           />
-          <NameSelect
-            empty={t.sameAsBackup}
-            label={t.network}
-            collection={collection("networks", scope)}
-            value={network}
-            onValue={setNetwork}
-          />
-          <NameSelect
-            empty={t.sameAsBackup}
-            label={t.securityGroup}
-            collection={collection("security-groups", scope)}
-            value={group}
-            onValue={setGroup}
-          />
+          <NetworkSelect scope={scope} empty={t.sameAsBackup} value={network} onValue={setNetwork} />
+          <GroupSelect scope={scope} empty={t.sameAsBackup} value={group} onValue={setGroup} />
         </div>
       </details>
     </WorkflowButton>
@@ -101,9 +94,4 @@ function useFreeName(instances: string, original: string, openings: number): str
   };
   const found = useLoaded(async () => (openings ? { key, name: await search().catch(() => original) } : undefined), [key]);
   return found?.key === key ? found.name : "";
-}
-
-function WorkspaceSelect({ tenant, ...field }: { tenant: string; value: string; onValue: (name: string) => void }) {
-  const names = useNames(collection("workspaces", { tenant }));
-  return <Select {...field} label={t.workspace} options={names.map((name) => [name, name])} />;
 }

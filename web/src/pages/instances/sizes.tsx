@@ -1,6 +1,7 @@
 // The instance size selector, with prices and remaining quota.
 
 import type { Sku, Usages } from "../../api/resource";
+import type { Binding } from "../../components/field";
 import { plainSize } from "../../components/format";
 import { t } from "../../locales";
 import { rate } from "../price";
@@ -19,11 +20,9 @@ export const describeSize = ({ vCPU, ram, gpu }: Sku["spec"]) =>
 export const quotaExceededBy = (sku: Sku, usage: Usages) =>
   exceededQuota(usage, { instances: 1, vCPU: sku.spec.vCPU, ramGB: sku.spec.ram, gpus: gpusOf(sku) });
 
-interface Props {
+interface Props extends Binding {
   skus: readonly Sku[];
   usage: Usages;
-  value: string;
-  onValue: (name: string) => void;
 }
 
 export function Sizes({ skus, usage, value, onValue }: Props) {

@@ -5,7 +5,7 @@ import { createPermission } from "../../api/dry-run";
 import { collection, type Scope } from "../../api/path";
 import type { CreateNatGateway, PublicIp } from "../../api/resource";
 import { DEFAULT_NETWORK, workflowRequest } from "../../api/workflow";
-import { NameChoices, NameSelect, useNames } from "../../components/choices";
+import { GroupSelect, NameChoices, useNames } from "../../components/choices";
 import { cliIn, flag } from "../../components/commands";
 import { NameField, Select } from "../../components/field";
 import { pageUrl } from "../../components/page-link";
@@ -49,10 +49,10 @@ export function CreateGateway({ scope }: { scope: Scope }) {
       equivalents={() => ({ rempart: cliIn(scope, "nat-gateway", "create", name, ...flagsOf(body)) })}
       onDone={() => navigate(pageUrl(ref))}
     >
-      <NameField label={t.name} value={name} onValue={setName} />
+      <NameField value={name} onValue={setName} />
       <Select
         label={t.network}
-        options={networks.map((other) => [other, other])}
+        options={networks}
         value={network}
         onValue={(other) => (setNetwork(other), setSubnets(undefined))}
       />
@@ -66,9 +66,8 @@ export function CreateGateway({ scope }: { scope: Scope }) {
         onValue={setPublicIp}
         hint={t.existingPublicIpHint}
       />
-      <NameSelect
-        label={t.securityGroup}
-        collection={collection("security-groups", scope)}
+      <GroupSelect
+        scope={scope}
         empty={t.noSecurityGroup}
         value={securityGroup}
         onValue={setSecurityGroup}

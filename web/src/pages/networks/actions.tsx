@@ -26,7 +26,7 @@ export function NewNetwork({ scope }: { scope: Scope }) {
       request={workflowRequest(`${networks}/${shown}`, "create-network", { ...(cidr && { cidr }), ...(sku && { sku }) })}
       rempart={cliIn(scope, "create", "network", shown, flag("--cidr", cidr), flag("--sku", sku))}
     >
-      <NameField label={t.name} value={name} onValue={setName} hint={t.createNetworkHint} />
+      <NameField value={name} onValue={setName} hint={t.createNetworkHint} />
       <TextField label={t.ipv4Range} value={cidr} onValue={setCidr} placeholder={t.automatic} hint={t.ipv4RangeHint} />
       <NameSelect
         label={t.networkClass}

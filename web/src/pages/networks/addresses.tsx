@@ -69,16 +69,8 @@ function NewAddress({ tenant, workspace }: { tenant: string; workspace: string |
       read={(name, spec) => (setName(name), setVersion(asText(spec.version)))}
       rempart={cliIn({ tenant, workspace }, "create", "public-ip", name || "web", version === "IPv6" && "--ipv6")}
     >
-      <NameField label={t.name} value={name} onValue={setName} />
-      <Select
-        label={t.version}
-        value={version}
-        onValue={setVersion}
-        options={[
-          ["IPv4", "IPv4"],
-          ["IPv6", "IPv6"],
-        ]}
-      />
+      <NameField value={name} onValue={setName} />
+      <Select label={t.version} value={version} onValue={setVersion} options={["IPv4", "IPv6"]} />
       <RemainingQuota tenant={tenant} wanted={{ publicIps: 1 }} />
     </CreateButton>
   );

@@ -6,7 +6,7 @@ import { collection, nameOf, resolve, siblings, type Scope } from "../../api/pat
 import type { Route, RoutingTable } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { command, flag, scopeFlags } from "../../components/commands";
-import { Select, TextField } from "../../components/field";
+import { LiteralField, Select, type Binding } from "../../components/field";
 import { ResourcePicker } from "../../components/resource-picker";
 import { WorkflowButton, type WorkflowButtonProps } from "../../components/workflow";
 import { t } from "../../locales/routing";
@@ -38,7 +38,7 @@ function targetOf({ targetRef }: Route, scope: Scope): Target {
   return { type, text: siblings(ref) === collection(type, scope) ? nameOf(ref) : "" };
 }
 
-function TargetFields({ scope, value, onValue }: { scope: Scope; value: Target; onValue: (value: Target) => void }) {
+function TargetFields({ scope, value, onValue }: Binding<Target> & { scope: Scope }) {
   const { type, text } = value;
   const field = { label: t.target, required: true, value: text, onValue: (text: string) => onValue({ type, text }) };
   return (
@@ -50,7 +50,7 @@ function TargetFields({ scope, value, onValue }: { scope: Scope; value: Target; 
         onValue={(type) => onValue({ type: type as Target["type"], text: "" })}
       />
       {type === "address" ? (
-        <TextField {...field} hint={t.addressTargetHint} autocomplete="off" spellcheck={false} />
+        <LiteralField {...field} hint={t.addressTargetHint} />
       ) : (
         <ResourcePicker
           {...field}
@@ -103,15 +103,13 @@ export function AddRoute({ table, scope }: { table: RoutingTable; scope: Scope }
       disabledReason={destination.trim() && via ? undefined : t.enterRoute}
       onOpen={() => (setDestination(""), setTarget(NO_TARGET))}
     >
-      <TextField
+      <LiteralField
         label={t.destination}
         required
         value={destination}
         onValue={setDestination}
         placeholder="192.168.0.0/16"
         hint={t.destinationHint}
-        autocomplete="off"
-        spellcheck={false}
       />
       <TargetFields scope={scope} value={target} onValue={setTarget} />
     </EditButton>

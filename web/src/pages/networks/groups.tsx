@@ -8,7 +8,7 @@ import { ChangeButton } from "../../components/action-buttons";
 import { actionsColumn, nameColumn } from "../../components/columns";
 import { cliIn } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
-import { Checkbox, Select, NameField, TextField } from "../../components/field";
+import { Checkbox, NameField, NumberField, Select, TextField } from "../../components/field";
 import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
 import { RowActions } from "../../components/managed";
@@ -105,7 +105,7 @@ function AddRule({ view }: { view: SecurityGroup }) {
         ]}
       />
       {hasPorts && !allPorts && (
-        <TextField label={t.port} type="number" required min={1} max={65535} value={port} onValue={setPort} hint={t.portHint} />
+        <NumberField label={t.port} required max={65535} value={port} onValue={setPort} hint={t.portHint} />
       )}
       {hasPorts && <Checkbox label={t.openAllPorts} checked={allPorts} onValue={setAllPorts} />}
       <TextField label={t.peer} value={source} onValue={setSource} placeholder={t.anybody} hint={t.peerHint} />
@@ -125,7 +125,7 @@ function NewGroup({ tenant, workspace }: { tenant: string; workspace: string | u
       read={setName}
       rempart={cliIn({ tenant, workspace }, "create", "security-group", name || "web")}
     >
-      <NameField label={t.name} value={name} onValue={setName} hint={t.createSecurityGroupHint} />
+      <NameField value={name} onValue={setName} hint={t.createSecurityGroupHint} />
     </CreateButton>
   );
 }

@@ -11,7 +11,7 @@ import { pageColumn, stateColumn } from "../../components/columns";
 import { errorMessage } from "../../components/dialog";
 import { ErrorNotice } from "../../components/button";
 import { Commands } from "../../components/commands";
-import { Select, TextField } from "../../components/field";
+import { NumberField, Select } from "../../components/field";
 import { Listing, ResourceTable, Table, type Column } from "../../components/listing";
 import type { Params } from "../../components/router";
 import { Heading } from "../../components/section";
@@ -138,16 +138,9 @@ function NetworkDiagramView({ scope }: { scope: Scope }) {
         <>
           {names.length > 0 && (
             <div class="row tools" id="from">
-              <Select label={t.from} value={from} onValue={choose} options={names.map((name) => [name, name])} />
-              <Select
-                label={t.protocol}
-                value={protocol}
-                onValue={setProtocol}
-                options={["tcp", "udp", "icmp"].map((item) => [item, item])}
-              />
-              {protocol !== "icmp" && (
-                <TextField label={t.port} type="number" min={1} max={65535} value={port} onValue={setPort} />
-              )}
+              <Select label={t.from} value={from} onValue={choose} options={names} />
+              <Select label={t.protocol} value={protocol} onValue={setProtocol} options={["tcp", "udp", "icmp"]} />
+              {protocol !== "icmp" && <NumberField label={t.port} max={65535} value={port} onValue={setPort} />}
             </div>
           )}
           <ErrorNotice>{failure}</ErrorNotice>

@@ -6,7 +6,7 @@ import type { Scope } from "../../api/path";
 import type { Trace } from "../../api/resource";
 import { useTask } from "../../components/dialog";
 import { Button, ErrorNotice } from "../../components/button";
-import { Select, TextField } from "../../components/field";
+import { NumberField, Select, TextField } from "../../components/field";
 import { Table } from "../../components/listing";
 import { ApiMessage } from "../../messages";
 import { t } from "../../locales/tenant";
@@ -30,13 +30,8 @@ export function TraceForm({ scope }: { scope: Scope }) {
       <div class="row tools">
         <TextField label={t.from} required value={from} onValue={setFrom} placeholder="web-1, 0.0.0.0" />
         <TextField label={t.to} required value={to} onValue={setTo} placeholder="db-1, 192.0.2.7" />
-        <Select
-          label={t.protocol}
-          value={protocol}
-          onValue={setProtocol}
-          options={["tcp", "udp", "icmp"].map((item) => [item, item])}
-        />
-        {protocol !== "icmp" && <TextField label={t.port} type="number" min={1} max={65535} value={port} onValue={setPort} />}
+        <Select label={t.protocol} value={protocol} onValue={setProtocol} options={["tcp", "udp", "icmp"]} />
+        {protocol !== "icmp" && <NumberField label={t.port} max={65535} value={port} onValue={setPort} />}
         <Button type="submit" kind="main" busy={busy}>
           {t.checkConnection}
         </Button>

@@ -6,7 +6,7 @@ import type { BackupTarget } from "../../api/resource";
 import { actionsColumn, createdColumn, nameColumn, stateColumn } from "../../components/columns";
 import { DialogButton } from "../../components/dialog";
 import { createSnippets } from "../../components/commands";
-import { Checkbox, Select, NameField, TextField } from "../../components/field";
+import { Checkbox, LiteralField, NameField, Select, TextField } from "../../components/field";
 import { ListFrame } from "../../components/list-frame";
 import { DeleteButton } from "../../components/resource";
 import { t } from "../../locales/region";
@@ -64,11 +64,9 @@ function NewTarget() {
   // Mask the secret in the displayed commands, to keep it out of shell history.
   const shown = { spec: { ...spec, ...(isBucket && { secretAccessKey: "SECRET" }) } };
   const part = (member: keyof typeof bucket, label: string, required: boolean, placeholder?: string) => (
-    <TextField
+    <LiteralField
       label={label}
       required={required}
-      autocomplete="off"
-      spellcheck={false}
       value={bucket[member]}
       onValue={(text) => setBucketParts({ ...bucket, [member]: text.trim() })}
       {...(member === "secretAccessKey" && { type: "password" as const, autocomplete: "new-password" as const })}
@@ -83,7 +81,7 @@ function NewTarget() {
       snippets={createSnippets({ ref, body: shown })}
       task={() => create(ref, { spec })}
     >
-      <NameField label={t.name} value={name} onValue={setName} />
+      <NameField value={name} onValue={setName} />
       <Select
         label={t.kind}
         value={isBucket ? "bucket" : "directory"}

@@ -10,7 +10,7 @@ import { Button, ErrorNotice } from "../../components/button";
 import { NameSelect } from "../../components/choices";
 import { command } from "../../components/commands";
 import { Dialog, errorMessage } from "../../components/dialog";
-import { Checkbox, Select, TextField } from "../../components/field";
+import { Checkbox, LiteralField, NumberField, Select, type Binding } from "../../components/field";
 import { navigate } from "../../components/router";
 import { t } from "../../locales/region";
 import { HOSTS } from "./host-status";
@@ -77,17 +77,10 @@ function MigrateDialog({ given, onClose }: { given: string | undefined; onClose:
           label={t.storagePool}
           value={pool}
           onValue={setPool}
-          options={[["", t.samePool], ["local", t.localDisk], ...pools.map((name) => [name, name] as const)]}
+          options={[["", t.samePool], ["local", t.localDisk], ...pools]}
         />
       )}
-      <TextField
-        label={t.bandwidthLimit}
-        type="number"
-        min={1}
-        placeholder={t.unlimited}
-        value={bandwidth}
-        onValue={setBandwidth}
-      />
+      <NumberField label={t.bandwidthLimit} placeholder={t.unlimited} value={bandwidth} onValue={setBandwidth} />
       <Checkbox label={t.coldMigration} hint={t.coldMigrationHint} checked={cold} onValue={setCold} />
       {problem ? (
         <ErrorNotice>{problem}</ErrorNotice>
@@ -108,21 +101,13 @@ function usePoolNames(): string[] {
 /** The number of suggestions, which keeps typing responsive in a large region. */
 const MAX_SUGGESTIONS = 50;
 
-function ResourceField({ value, onValue }: { value: string; onValue: (value: string) => void }) {
+function ResourceField({ value, onValue }: Binding) {
   const id = useId();
   const placed = useLoaded(() => get<Placements>(PLACEMENTS), [])?.items.filter(({ host }) => host) ?? [];
   const matches = placed.filter(({ ref }) => ref.includes(value.trim())).slice(0, MAX_SUGGESTIONS);
   return (
     <>
-      <TextField
-        label={t.resource}
-        hint={t.migrationResourceHint}
-        list={id}
-        autocomplete="off"
-        spellcheck={false}
-        value={value}
-        onValue={onValue}
-      />
+      <LiteralField label={t.resource} hint={t.migrationResourceHint} list={id} value={value} onValue={onValue} />
       <datalist id={id}>
         {matches.map(({ ref, host }) => (
           <option key={ref} value={ref} label={`${metadataOf(ref).name} · ${host}`} />

@@ -39,7 +39,7 @@ function NewPool() {
       resource={{ ref, body }}
       read={(name, spec) => (setName(name), setBlocks(asList(spec.blocks).map(asText).join("\n")))}
     >
-      <NameField label={t.name} value={name} onValue={setName} />
+      <NameField value={name} onValue={setName} />
       <TextArea label={t.blocks} value={blocks} onValue={setBlocks} placeholder="203.0.113.0/24" hint={t.blocksHint} />
     </CreateButton>
   );

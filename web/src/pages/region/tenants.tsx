@@ -9,7 +9,7 @@ import { ChangeButton } from "../../components/action-buttons";
 import { actionsColumn, pageColumn } from "../../components/columns";
 import { CreateButton } from "../../components/create-button";
 import { asList, asText } from "../../components/draft";
-import { Checkbox, NameField, TextField } from "../../components/field";
+import { Checkbox, NameField, NumberField } from "../../components/field";
 import { formatList, number } from "../../components/format";
 import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
@@ -87,10 +87,9 @@ export function Amounts({ amounts, onAmount }: { amounts: Record<string, string>
     <fieldset class="columns amounts">
       <legend>{t.quota}</legend>
       {COUNTED.map((what) => (
-        <TextField
+        <NumberField
           key={what}
           label={quotaLabel(what)}
-          type="number"
           min={0}
           placeholder={t.unlimited}
           value={amounts[what] ?? ""}
@@ -119,7 +118,7 @@ function NewTenant() {
         setAmounts(amountsOf(spec));
       }}
     >
-      <NameField label={t.name} value={name} onValue={setName} />
+      <NameField value={name} onValue={setName} />
       {owners.field}
       <Amounts amounts={amounts} onAmount={(what, amount) => setAmounts({ ...amounts, [what]: amount })} />
     </CreateButton>
