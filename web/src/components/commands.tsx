@@ -44,7 +44,7 @@ export const cliIn = (scope: Parameters<typeof scopeFlags>[0], ...args: Paramete
 export const flag = (name: string, value: string | number | undefined) => Boolean(value) && `${name}=${value}`;
 
 /** Returns a `rempart apply` command, for kinds that have no dedicated command. */
-export function applyCommand(kind: string, ref: string, body: Body): string {
+function applyCommand(kind: string, ref: string, body: Body): string {
   const { name, tenant, workspace, network } = metadataOf(ref);
   const scope = [tenant && ["-t", tenant], workspace && ["-w", workspace]].flatMap((item) => item || []);
   const document = Object.assign({ metadata: {} }, body, { metadata: { kind, name, network } });

@@ -51,7 +51,7 @@ export interface FieldError {
 }
 
 /** Splits a detail such as `/spec/sizeGB: is required; /spec/skuRef: is required` into field errors. */
-export function parseFieldErrors(detail: string, pointers: readonly string[]): FieldError[] {
+function parseFieldErrors(detail: string, pointers: readonly string[]): FieldError[] {
   const starts = pointers.map((pointer) => `${pointer}: `);
   const fieldErrors: FieldError[] = [];
   let rest = detail;

@@ -1,7 +1,7 @@
 // Lists, creates and restores backups of volumes and instances.
 
 import { useState } from "preact/hooks";
-import { collection, nameOf } from "../api/path";
+import { collection, nameOf, type Scope } from "../api/path";
 import type { BackedUpVolume, Backup, Instance, Volume } from "../api/resource";
 import { actionsColumn, nameColumn, stateColumn } from "../components/columns";
 import { DialogButton } from "../components/dialog";
@@ -68,11 +68,6 @@ export function Backups({ params }: { params: Params }) {
       </Listing>
     </>
   );
-}
-
-interface Scope {
-  tenant: string;
-  workspace: string;
 }
 
 /** Backs up the volume or instance `of`, or lets the user select one. An instance backup includes all its volumes. */

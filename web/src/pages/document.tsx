@@ -138,7 +138,7 @@ export function Document() {
         </form>
       )}
       {unconfirmed && <RetentionDialog change={unconfirmed} onClose={closeConfirmation} />}
-      {current && <FullResource view={current} />}
+      {current && <CodeDisclosure summary={t.fullResource} text={fullYaml(current)} />}
     </>
   );
 }
@@ -151,9 +151,4 @@ function saveSnippets(ref: string, text: string, current: Resource | undefined):
   } catch {
     return undefined;
   }
-}
-
-/** Shows the full resource, including read-only fields. */
-function FullResource({ view }: { view: Resource }) {
-  return <CodeDisclosure summary={t.fullResource} text={fullYaml(view)} />;
 }

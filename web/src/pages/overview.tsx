@@ -158,7 +158,7 @@ function AttentionList({ resources }: { resources: Resource[] }) {
   );
 }
 
-export function urlOf({ metadata: { kind, tenant, workspace, name } }: Resource<unknown, unknown>): string {
+function urlOf({ metadata: { kind, tenant, workspace, name } }: Resource<unknown, unknown>): string {
   const inside = `/t/${tenant}/w/${workspace}`;
   if (kind === "instance") return `${inside}/instances/${name}`;
   return kind.startsWith("backup") ? `${inside}/backups` : `${inside}/volumes?search=${name}`;

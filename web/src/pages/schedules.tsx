@@ -1,7 +1,7 @@
 // Backup schedules: interval, time of day, retention, and the volumes or instances covered.
 
 import { useState } from "preact/hooks";
-import { collection, nameOf } from "../api/path";
+import { collection, nameOf, type Scope } from "../api/path";
 import type { BackupSchedule, BackupScheduleSpec } from "../api/resource";
 import { NameChoices } from "../components/choices";
 import { deleteColumn, nameColumn } from "../components/columns";
@@ -13,11 +13,6 @@ import { Listing, type Column } from "../components/listing";
 import { Heading } from "../components/section";
 import { t } from "../locales/tenant";
 import { Bucket, Quiesce, optionsOf } from "./backup-options";
-
-interface Scope {
-  tenant: string;
-  workspace: string;
-}
 
 const RETENTION = ["keep", "keepDaily", "keepWeekly", "keepMonthly"] as const;
 type Retention = Record<(typeof RETENTION)[number], string>;

@@ -19,7 +19,7 @@ export interface Person {
 }
 
 /** Returns a display name together with its subject, because display names are not unique. */
-export const personLabel = ({ subject, displayName }: Person) => (displayName ? `${displayName} (${subject})` : subject);
+const personLabel = ({ subject, displayName }: Person) => (displayName ? `${displayName} (${subject})` : subject);
 
 /** Returns the first 1,000 built-in accounts, which only operators may list. */
 export function useAccounts(): Person[] {

@@ -4,7 +4,7 @@ import type { Image } from "../../api/resource";
 
 type Described = Pick<Image, "annotations">;
 
-export const OS = "rempart.image.os";
+const OS = "rempart.image.os";
 
 export const osOf = ({ annotations }: Described) => annotations?.[OS];
 
