@@ -16,6 +16,7 @@ mod balancers;
 mod certificates;
 pub(crate) mod chromium;
 mod connection;
+mod declared;
 mod documents;
 mod endpoints;
 mod enforced;
