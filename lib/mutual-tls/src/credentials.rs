@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use rempart_tls_verifier::Verifier;
 use rustls::RootCertStore;
 use rustls::client::Resumption;
-use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::CertificateDer;
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
@@ -13,8 +13,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio::sync::watch;
 
 use crate::pool::ExpectedPeer;
-use crate::verify::{ClientVerifier, ControllerVerifier, PinnedCaVerifier, PinnedKeyVerifier};
-use crate::{Certificate, Key};
+use crate::{Certificate, Key, verify};
 
 /// An error in handling a key, certificate, signing request or token.
 #[derive(Debug, thiserror::Error)]
@@ -112,26 +111,19 @@ impl Credentials {
     }
 
     pub(crate) fn client(&self, expect: ExpectedPeer) -> Result<rustls::ClientConfig, IdentityError> {
-        let verifier = ControllerVerifier::new(self.0.roots.clone(), self.0.provider.clone(), expect);
-        self.client_with(Arc::new(verifier))
+        self.client_with(verify::controller(self.0.roots.clone(), expect))
     }
 
     pub(crate) fn client_of_host(&self, key_sha256: &str) -> Result<rustls::ClientConfig, IdentityError> {
-        self.client_with(Arc::new(PinnedKeyVerifier {
-            key_sha256: key_sha256.to_owned(),
-            provider: self.0.provider.clone(),
-        }))
+        self.client_with(verify::pinned_key(key_sha256.to_owned()))
     }
 
-    fn client_with(
-        &self,
-        verifier: Arc<dyn ServerCertVerifier>,
-    ) -> Result<rustls::ClientConfig, IdentityError> {
+    fn client_with(&self, verifier: Verifier) -> Result<rustls::ClientConfig, IdentityError> {
         let certified = self.0.current.borrow().tls.clone();
         let mut config = rustls::ClientConfig::builder_with_provider(self.0.provider.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])?
             .dangerous()
-            .with_custom_certificate_verifier(verifier)
+            .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
         config.alpn_protocols = vec![b"h2".to_vec()];
         config.resumption = Resumption::disabled();
@@ -139,7 +131,7 @@ impl Credentials {
     }
 
     pub(crate) fn server(&self) -> Result<rustls::ServerConfig, IdentityError> {
-        let verifier = ClientVerifier::new(self.0.roots.clone(), self.0.provider.clone())?;
+        let verifier = verify::client(&self.0.roots, self.0.provider.clone())?;
         let mut config = rustls::ServerConfig::builder_with_provider(self.0.provider.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])?
             .with_client_cert_verifier(Arc::new(verifier))
@@ -159,7 +151,7 @@ pub(crate) fn join_config(
     ca_mismatch: Arc<AtomicBool>,
 ) -> Result<rustls::ClientConfig, IdentityError> {
     let provider = Arc::new(aws_lc_rs::default_provider());
-    let verifier = PinnedCaVerifier::new(ca_sha256.to_owned(), provider.clone(), ca_mismatch);
+    let verifier = verify::pinned_ca(ca_sha256.to_owned(), ca_mismatch);
     let mut config = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .dangerous()

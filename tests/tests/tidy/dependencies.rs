@@ -9,13 +9,14 @@ use crate::tree::{SourceFile, SourceTree};
 
 /// The workspace's crates, each with the workspace crates that it may depend on.
 const CRATES: &[(&str, &[&str])] = &[
-    ("rempart-api", &[]),
+    ("rempart-tls-verifier", &[]),
+    ("rempart-api", &["rempart-tls-verifier"]),
     ("rempart-proto", &[]),
     ("rempart-daemon", &[]),
-    ("rempart-identity", &["rempart-proto"]),
+    ("rempart-identity", &["rempart-proto", "rempart-tls-verifier"]),
     ("rempart-image-format", &[]),
     ("rempart-ceph", &[]),
-    ("rempart-net", &[]),
+    ("rempart-net", &["rempart-tls-verifier"]),
     ("rempart-wal", &[]),
     // The API and the model are for its tests only: they simulate the garbage collector against the real state machine.
     ("rempart-vault", &["rempart-api", "rempart-model", "rempart-outbound"]),
@@ -50,6 +51,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "rempart-model",
             "rempart-outbound",
             "rempart-proto",
+            "rempart-tls-verifier",
             "rempart-vault",
             "rempart-wal",
         ],
@@ -70,7 +72,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("rempart-dependence", &[]),
     ("rempart-mcp", &["rempart-api"]),
     ("rempart-cli", &["rempart-api", "rempart-decompress", "rempart-dependence", "rempart-mcp"]),
-    ("rempart-terraform", &["rempart-api"]),
+    ("rempart-terraform", &["rempart-api", "rempart-tls-verifier"]),
     ("rempart-lab", &["rempart-agent", "rempart-api", "rempart-ceph"]),
     ("rempart-demo", &["rempart-api", "rempart-lab"]),
     // The tests run the other crates as programs and compare their responses with the model. The simulated fleet links the agent
