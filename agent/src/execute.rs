@@ -13,7 +13,8 @@ use crate::plan::Action;
 use crate::services::ServiceStates;
 use crate::vm::{Guest, Hypervisor, HypervisorError};
 use crate::world::{HostContext, ObservedHost};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -82,9 +83,9 @@ impl SharedLedger {
         &self.services
     }
 
-    /// Takes the lock, ignoring poisoning: any partial change left by a panic is corrected by the ledger's files.
+    /// Takes the lock. Any partial change left by a panic is corrected by the ledger's files.
     pub fn lock(&self) -> MutexGuard<'_, Ledger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ledger.lock()
     }
 }
 

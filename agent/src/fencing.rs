@@ -13,12 +13,13 @@ use crate::admission::AdmissionState;
 use crate::config::MIGRATION_PORT;
 use crate::layout::DataDir;
 use crate::session::SessionContext;
+use parking_lot::Mutex;
 use rempart_ceph::CephPool;
 use rempart_proto::agent::v1::{FencingAction, FencingRequest};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -118,7 +119,7 @@ fn unblock(
     fence: u64,
     fenced: &[IpAddr],
 ) -> Result<(), FencingError> {
-    let mut lifted = context.fencing.lifted.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut lifted = context.fencing.lifted.lock();
     if lifted.contains(&(fence, pool.id)) {
         return Ok(());
     }

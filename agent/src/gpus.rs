@@ -23,10 +23,11 @@ use crate::periodic;
 use crate::vm::definition::passed_through;
 use crate::vm::{GuestGpu, Hypervisor};
 use identity::KnownCards;
+use parking_lot::Mutex;
 use pci::{PciBus, ResetError};
 use rempart_proto::agent::v1 as wire;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
@@ -103,7 +104,7 @@ impl Gpus {
 
     /// Returns the state of each GPU, as of the last survey or start.
     pub fn report(&self) -> Vec<wire::Gpu> {
-        lock(&self.reported).clone()
+        self.reported.lock().clone()
     }
 
     /// Surveys the GPUs, if there are any, until the process exits. The reconciler reports a change in its next round.
@@ -120,7 +121,7 @@ impl Gpus {
 
     /// Updates the state of every device, and resets those that a guest has left.
     fn survey(&self, now: Instant, find_user: impl Fn(PciFunction, &DeviceState) -> Option<DeviceUser>) {
-        let mut devices = lock(&self.devices);
+        let mut devices = self.devices.lock();
         for device in devices.iter_mut().filter(|device| !device.is_starting()) {
             let state = match device.examine(now) {
                 DeviceState::InUse(None) => {
@@ -144,7 +145,7 @@ impl Gpus {
         start: impl FnOnce(Vec<GuestGpu>) -> Result<(), E>,
     ) -> Result<(), E> {
         let outcome = self.reserve(instance, needed).map_err(E::from).and_then(start);
-        let mut devices = lock(&self.devices);
+        let mut devices = self.devices.lock();
         for device in devices.iter_mut().filter(|device| device.state == DeviceState::Starting(instance)) {
             // A start that has failed may still have left a QEMU, which the next survey finds.
             device.enter(match outcome {
@@ -158,7 +159,7 @@ impl Gpus {
 
     /// Resets devices for a guest and marks them as starting, even if they turn out to be too few.
     fn reserve(&self, instance: Uuid, needed: &GuestGpus) -> Result<Vec<GuestGpu>, GpuShortage> {
-        let (mut devices, now, count) = (lock(&self.devices), Instant::now(), needed.count as usize);
+        let (mut devices, now, count) = (self.devices.lock(), Instant::now(), needed.count as usize);
         let of_model = devices.iter_mut().filter(|device| device.offer.model == needed.model);
         let chosen: Vec<_> =
             of_model.filter_map(|device| device.prepare(instance, now)).take(count).collect();
@@ -170,7 +171,7 @@ impl Gpus {
 
     fn publish(&self, devices: &[Device]) {
         let report = devices.iter().map(Device::report).collect();
-        *lock(&self.reported) = report;
+        *self.reported.lock() = report;
     }
 }
 
@@ -292,8 +293,4 @@ fn find_user(
     } else {
         DeviceUser::Foreign(format!("the domain {}", domain.name))
     })
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -5,6 +5,7 @@
 //!
 //! Invariant: a key never appears in the ledger, a log, a program's arguments or a file on disk.
 
+use parking_lot::Mutex;
 use rempart_proto::agent::v1::GivenKey;
 use rempart_vault::key::Identity;
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -13,7 +14,7 @@ use std::fmt;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::os::fd::AsRawFd as _;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use uuid::Uuid;
 
 #[cfg(test)]
@@ -81,33 +82,25 @@ struct KeyCache {
 }
 
 impl VolumeKeys {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<Uuid, KeyCache>> {
-        self.volumes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn sources(&self) -> MutexGuard<'_, BTreeMap<Uuid, VolumeKey>> {
-        self.sources.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Stores the key of the encrypted upload that a volume starts from.
     pub fn learn_source(&self, volume: Uuid, key: VolumeKey) {
-        self.sources().insert(volume, key);
+        self.sources.lock().insert(volume, key);
     }
 
     /// Returns the key of the encrypted upload that a volume starts from.
     pub fn of_source(&self, volume: Uuid) -> Option<VolumeKey> {
-        self.sources().get(&volume).cloned()
+        self.sources.lock().get(&volume).cloned()
     }
 
     /// Stores a volume's key.
     pub fn learn(&self, volume: Uuid, key: VolumeKey) {
-        self.all().insert(volume, KeyCache { key, of_backup: None });
+        self.volumes.lock().insert(volume, KeyCache { key, of_backup: None });
     }
 
     /// Stores a key that a tenant supplied. Returns its volume, or `None` if the message is invalid.
     pub fn learn_tenant_key(&self, message: GivenKey) -> Option<Uuid> {
         let (volume, key) = (Uuid::try_parse(&message.volume_uid).ok()?, VolumeKey::new(&message.key)?);
-        self.all().insert(
+        self.volumes.lock().insert(
             volume,
             KeyCache { key, of_backup: message.backup_key.try_into().ok().map(Identity::from_bytes) },
         );
@@ -116,17 +109,17 @@ impl VolumeKeys {
 
     /// Returns the key of the backup that a volume is restored from, if its tenant supplied one.
     pub fn of_backup(&self, volume: Uuid) -> Option<Vec<u8>> {
-        Some(self.all().get(&volume)?.of_backup.as_ref()?.bytes().to_vec())
+        Some(self.volumes.lock().get(&volume)?.of_backup.as_ref()?.bytes().to_vec())
     }
 
     /// Returns a volume's key, or `None` if it is unencrypted or the key has not arrived yet.
     pub fn of(&self, volume: Uuid) -> Option<VolumeKey> {
-        self.all().get(&volume).map(|held| held.key.clone())
+        self.volumes.lock().get(&volume).map(|held| held.key.clone())
     }
 
     /// Removes and returns the key of a deleted volume, if any.
     pub fn forget(&self, volume: Uuid) -> Option<VolumeKey> {
-        self.sources().remove(&volume);
-        self.all().remove(&volume).map(|held| held.key)
+        self.sources.lock().remove(&volume);
+        self.volumes.lock().remove(&volume).map(|held| held.key)
     }
 }

@@ -43,10 +43,11 @@ use crate::vm::Domain;
 use crate::vm::migration::Migrator;
 use error::{MigrationError, Result};
 pub use libvirt_paths::LibvirtPaths;
+use parking_lot::Mutex;
 use rempart_identity::Credentials;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use step::Step;
 use tokio::runtime::Handle;
@@ -163,7 +164,7 @@ impl Migrations {
     fn discard(&self, record: &MigrationRecord) -> Result<()> {
         let (migration, executor) = (&record.migration, &self.context.executor);
         let lock = self.lock_of(migration.uid);
-        let _exclusive = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _exclusive = lock.lock();
         // If the target never accepted the migration, any copy here is older than that and is not ours to delete.
         let has_received_nothing = !migration.is_source
             && matches!(record.progress, MigrationProgress::Pending | MigrationProgress::Refused(_));
@@ -217,7 +218,7 @@ impl Migrations {
             }
         }
         self.context.libvirt.remove_sockets(migration.uid)?;
-        self.locks.lock().unwrap_or_else(PoisonError::into_inner).remove(&migration.uid);
+        self.locks.lock().remove(&migration.uid);
         self.context.executor.ledger.lock().forget_migration(migration.uid)?;
         self.context.notify.notify_one();
         Ok(())
@@ -251,7 +252,7 @@ impl Migrations {
     }
 
     fn lock_of(&self, uid: Uuid) -> Arc<Mutex<()>> {
-        self.locks.lock().unwrap_or_else(PoisonError::into_inner).entry(uid).or_default().clone()
+        self.locks.lock().entry(uid).or_default().clone()
     }
 
     fn record_progress(

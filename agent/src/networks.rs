@@ -23,12 +23,13 @@ pub use migration::GuestConnections;
 use crate::admission::AdmissionState;
 use crate::execute::SharedLedger;
 use crate::stop::StopSignal;
+use parking_lot::Mutex;
 use rempart_net::{ConnectionUsage, DataPlane, Error, NatTraffic, Network, Traffic};
 use rempart_proto::agent::v1::{CheckResult, HostSurvey, MemberHealth, NetworkCheck};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;
@@ -126,11 +127,11 @@ impl Networks {
     /// Applies a network, then moves the tap of a newly started guest, or of a hot-plugged NIC, into it. Blocks.
     pub fn attach(&self, network: Uuid, nic: Uuid) -> Result<(), NetworkError> {
         let slot = self.slot(network);
-        let mut applied = lock(&slot);
+        let mut applied = slot.lock();
         let wanted = self.desired(network)?;
         self.apply(&mut applied, &wanted)?;
         // Record the start before the NIC's earlier DHCP request is forgotten, so that it never appears silent in between.
-        lock(&self.started).insert(nic, Instant::now());
+        self.started.lock().insert(nic, Instant::now());
         self.plane.attach(&wanted, nic)?;
         Ok(())
     }
@@ -143,7 +144,7 @@ impl Networks {
 
     fn apply_desired(&self, network: Uuid) -> Result<(), NetworkError> {
         let slot = self.slot(network);
-        let mut applied = lock(&slot);
+        let mut applied = slot.lock();
         Ok(self.apply(&mut applied, &self.desired(network)?)?)
     }
 
@@ -152,7 +153,7 @@ impl Networks {
     pub fn silent(&self) -> BTreeMap<Uuid, bool> {
         let networks = self.ledger.lock().snapshot().networks;
         let local_nics = networks.values().flatten().flat_map(|network| &network.nics).map(|nic| nic.uid);
-        let started = lock(&self.started);
+        let started = self.started.lock();
         let verdicts = local_nics.filter_map(|nic| {
             let requested = self.plane.has_dhcp_request(nic);
             let is_late = || started.get(&nic).is_some_and(|at| at.elapsed() > BOOT_TIMEOUT);
@@ -245,7 +246,7 @@ impl Networks {
             .filter(|nic| !nic.standby)
             .map(|nic| nic.uid)
             .collect();
-        lock(&self.started).retain(|nic, _| local_nics.contains(nic));
+        self.started.lock().retain(|nic, _| local_nics.contains(nic));
         if let Err(error) = self.plane.restore_host_rules() {
             tracing::warn!(%error, "failed to restore the host's rules; retrying");
             settled = false;
@@ -262,7 +263,7 @@ impl Networks {
 
     fn reconcile_network(&self, uid: Uuid) -> Result<(), Error> {
         let slot = self.slot(uid);
-        let mut applied = lock(&slot);
+        let mut applied = slot.lock();
         if let Ok(wanted) = self.desired(uid) {
             return self.apply(&mut applied, &wanted);
         }
@@ -290,17 +291,13 @@ impl Networks {
 
     /// Makes the next reconciliation apply every network, even if its desired state is unchanged. Blocks.
     fn forget_applied(&self) {
-        let slots: Vec<_> = lock(&self.applied).values().cloned().collect();
+        let slots: Vec<_> = self.applied.lock().values().cloned().collect();
         for slot in slots {
-            *lock(&slot) = None;
+            *slot.lock() = None;
         }
     }
 
     fn slot(&self, network: Uuid) -> NetworkSlot {
-        lock(&self.applied).entry(network).or_default().clone()
+        self.applied.lock().entry(network).or_default().clone()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -15,12 +15,13 @@ use crate::desired::{Instance, Object, Service};
 use crate::execute::SharedLedger;
 use crate::periodic;
 use crate::vm::{Hypervisor, HypervisorError};
+use parking_lot::Mutex;
 use rempart_proto::agent::v1::{ServiceObserved, ServiceState};
 use rempart_proto::metrics::v1::TokenCount;
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use uuid::Uuid;
@@ -67,18 +68,14 @@ struct Observation {
 pub struct ServiceStates(Arc<Mutex<BTreeMap<GuestRun, Observation>>>);
 
 impl ServiceStates {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<GuestRun, Observation>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns all observations.
     pub fn all(&self) -> BTreeMap<GuestRun, ServiceObserved> {
-        self.lock().iter().map(|(run, observed)| (*run, observed.state.clone())).collect()
+        self.0.lock().iter().map(|(run, observed)| (*run, observed.state.clone())).collect()
     }
 
     /// Returns the token counts of the service in `instance`, by the name of the API key.
     pub fn tokens(&self, instance: &Instance) -> Vec<(String, TokenCount)> {
-        self.lock().get(&GuestRun::of(instance)).map(|observed| observed.tokens.clone()).unwrap_or_default()
+        self.0.lock().get(&GuestRun::of(instance)).map(|observed| observed.tokens.clone()).unwrap_or_default()
     }
 }
 
@@ -129,7 +126,7 @@ impl ServiceMonitor {
             .filter_map(|instance| Some((GuestRun::of(instance), instance.service.as_ref()?)))
             .collect();
         self.schedules.retain(|run, _| services.contains_key(run));
-        self.states.lock().retain(|run, _| services.contains_key(run));
+        self.states.0.lock().retain(|run, _| services.contains_key(run));
         // `None` sorts first: a new configuration may revoke a key.
         let due_at = |run: &GuestRun, service: &Service| {
             self.schedules.get(run).filter(|last| last.sent == *service).map(|last| last.next_call)
@@ -147,7 +144,7 @@ impl ServiceMonitor {
         now: Instant,
     ) -> bool {
         let last_deadline = self.schedules.get(&run).map_or(now + BOOT_TIMEOUT, |last| last.deadline);
-        let mut states = self.states.lock();
+        let mut states = self.states.0.lock();
         let last = states.get(&run).cloned();
         let unresponsive =
             ServiceObserved { state: ServiceState::Unresponsive.into(), ..ServiceObserved::default() };

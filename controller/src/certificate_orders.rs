@@ -10,11 +10,12 @@ mod limits;
 mod renewals;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use rempart_api::Timestamp;
 use rempart_model::{
     ClusterVersion, Command, IssuedCertificate, NO_AUTHORITY, NetworkCommand, Object, OrderChallenges,
@@ -68,7 +69,7 @@ impl CertificateOrders {
                 let (tenant, names) = (certificate.urn.tenant().to_owned(), certificate.ordered_names());
                 if running.len() < MAX_ORDERS
                     && busy.iter().all(|(other, ordered)| *other != tenant && ordered.is_disjoint(&names))
-                    && lock(limits).admit(&certificate.urn, &names, Instant::now())
+                    && limits.lock().admit(&certificate.urn, &names, Instant::now())
                 {
                     busy.insert(tenant.clone(), names);
                     running.push(async move {
@@ -103,7 +104,7 @@ impl CertificateOrders {
             }
             Err(error) => {
                 tracing::warn!(%urn, ?error, "failed to order a certificate");
-                self.failure(certificate, &error, &session, &mut lock(limits))
+                self.failure(certificate, &error, &session, &mut limits.lock())
             }
         };
         // An order for the former domains must neither delay the order of the new ones, nor replace a certificate that has them.
@@ -161,7 +162,7 @@ impl CertificateOrders {
         let order = match self.open_shared(session, certificate, previous).await? {
             Some(order) => order,
             None if previous.is_none()
-                && !lock(limits).admit_account(&certificate.urn, own_account, Instant::now()) =>
+                && !limits.lock().admit_account(&certificate.urn, own_account, Instant::now()) =>
             {
                 return Err(OrderError::TooManyAccounts);
             }
@@ -224,8 +225,4 @@ impl CertificateOrders {
 
 fn after(delay: Duration) -> Timestamp {
     Timestamp::from_unix_ms(now().unix_ms() + i64::try_from(delay.as_millis()).unwrap_or_default())
-}
-
-fn lock(limits: &Mutex<OrderLimits>) -> MutexGuard<'_, OrderLimits> {
-    limits.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -8,9 +8,10 @@ mod prometheus;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rempart_api::compute::PowerState;
 use rempart_api::metrics::{self as api, MetricsHistory, MetricsPoint, Period};
 use rempart_api::{Kind, Timestamp, Urn};
@@ -106,16 +107,12 @@ impl MetricsStore {
         InstanceMetricsServer::new(self.clone())
     }
 
-    fn latest(&self) -> MutexGuard<'_, HashMap<Uuid, (u64, Sample)>> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the latest sample of a running instance, unless the next two are overdue. The caller must have checked permissions.
     pub(crate) fn current(&self, instance: &Object) -> Option<api::InstanceMetrics> {
         if !matches!(&instance.detail, Detail::Instance(detail) if detail.power_state == PowerState::On) {
             return None;
         }
-        let (end, sample) = self.latest().get(&instance.uid).cloned()?;
+        let (end, sample) = self.latest.lock().get(&instance.uid).cloned()?;
         let seconds = u64::from(sample.seconds.min(MAX_SAMPLE_SECONDS.into()));
         (now_seconds().abs_diff(end) <= 2 * seconds + 10).then(|| api::InstanceMetrics {
             workspace: instance.urn.workspace().to_owned(),
@@ -130,7 +127,8 @@ impl MetricsStore {
     pub(crate) fn token_usage(&self, endpoint: &Object) -> Option<api::TokenUsage> {
         let Spec::ModelEndpoint(spec) = &endpoint.spec else { return None };
         let guest = self.replica.state().guest_of(endpoint)?.0.uid;
-        let (at, sample) = self.latest().get(&guest).filter(|(_, sample)| !sample.tokens.is_empty())?.clone();
+        let (at, sample) =
+            self.latest.lock().get(&guest).filter(|(_, sample)| !sample.tokens.is_empty())?.clone();
         let mut usage = api::TokenUsage::default();
         usage.at = Some(timestamp(at));
         for key in spec.api_keys.iter().flatten() {
@@ -166,7 +164,7 @@ impl MetricsStore {
     }
 
     fn write(&self, at_seconds: u64, samples: &[(Uuid, Sample)]) -> std::io::Result<()> {
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = self.writing.lock();
         std::fs::create_dir_all(&*self.dir)?;
         for (uid, sample) in samples {
             let file = std::fs::File::options()
@@ -187,7 +185,7 @@ impl MetricsStore {
             // The first pause lets a restarted controller catch up.
             tokio::time::sleep(SWEEP_INTERVAL).await;
             let (state, dir) = (self.replica.state(), self.dir.clone());
-            self.latest().retain(|uid, _| state.by_uid(*uid).is_some());
+            self.latest.lock().retain(|uid, _| state.by_uid(*uid).is_some());
             let _ = spawn_blocking(move || remove_files(&dir, |uid| state.by_uid(uid).is_none())).await;
         }
     }
@@ -215,7 +213,7 @@ impl MetricsRpc for MetricsStore {
             (*instance.placement()?.host == *host).then_some((instance.uid, sample))
         };
         let mut samples: Vec<_> = samples.into_iter().filter_map(of_own_instance).collect();
-        self.latest().extend(samples.iter().map(|(uid, sample)| (*uid, (at_seconds, sample.clone()))));
+        self.latest.lock().extend(samples.iter().map(|(uid, sample)| (*uid, (at_seconds, sample.clone()))));
         samples.extend(state.get(&Urn::global(Kind::Host, &host)).map(|host| host.uid).zip(load));
         let store = self.clone();
         // The agent must not send the report again, or its backlog would hide the current samples while the disk is full.

@@ -4,10 +4,11 @@
 //! Invariants: a scrape never has to wait, and no label contains a name chosen by a tenant.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use metrics::gauge;
+use parking_lot::Mutex;
 use rempart_api::failover::FailoverCapacity;
 use rempart_api::{Kind, Phase};
 use rempart_daemon::metrics::ScrapeMetrics;
@@ -85,7 +86,7 @@ impl Telemetry {
         self.collect_consensus();
         self.collect_postgres();
         set_count("rempart_agent_sessions", self.fleet.session_count());
-        let mut counted = self.counted_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counted = self.counted_at.lock();
         if counted.is_none_or(|at| at.elapsed() >= MAX_CENSUS_AGE) {
             *counted = Some(Instant::now());
             let census = Census::of(&self.replica.state());

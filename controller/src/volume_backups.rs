@@ -17,9 +17,10 @@ mod fairness;
 mod record;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rempart_api::Kind;
 use rempart_identity::require_host;
 use rempart_model::{
@@ -114,14 +115,6 @@ impl BackupDispatcher {
         BackupsServer::new(self.clone())
     }
 
-    fn holds(&self) -> MutexGuard<'_, BTreeMap<Uuid, BackupHold>> {
-        self.0.holds.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn failure_times(&self) -> MutexGuard<'_, FailureTimes> {
-        self.0.failure_times.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn check_leads(&self) -> Result<(), Status> {
         if self.0.node.is_leader() {
             Ok(())
@@ -133,7 +126,7 @@ impl BackupDispatcher {
     /// Picks the most urgent thing that this host can do: a task of a backup, or else the probe of a target.
     fn pick<'a>(&self, state: &'a State, worker: &BackupWorker) -> Option<(&'a Object, Option<BackupTask>)> {
         let (now, unchecked) = (Instant::now(), self.due_for_verification(state));
-        let mut holds = self.holds();
+        let mut holds = self.0.holds.lock();
         let is_own =
             |other: &BackupWorker| (&other.host, other.of_tenants) == (&worker.host, worker.of_tenants);
         let is_working = |other: &BackupWorker| !is_own(other) && !state.has_failed(&other.host);
@@ -161,7 +154,7 @@ impl BackupDispatcher {
         let kind = if worker.of_tenants { Kind::BackupBucket } else { Kind::BackupTarget };
         let probes =
             targets_to_probe(state, kind).filter(|_| worker.knows_generations).map(|target| (target, None));
-        let mut turns = self.failure_times();
+        let mut turns = self.0.failure_times.lock();
         turns.retain(|uid| is_failing(state, uid));
         let (object, task) = backups
             .chain(probes)
@@ -201,7 +194,7 @@ impl BackupDispatcher {
                 .map_err(|refusal| Status::failed_precondition(refusal.detail.clone()))?;
         }
         if has_failed {
-            self.holds().insert(
+            self.0.holds.lock().insert(
                 uid,
                 BackupHold {
                     worker: None,
@@ -209,14 +202,14 @@ impl BackupDispatcher {
                     expires_at: Instant::now() + FAILURE_BACKOFF,
                 },
             );
-            self.failure_times().record_failure(uid, Instant::now());
+            self.0.failure_times.lock().record_failure(uid, Instant::now());
         }
         Ok(())
     }
 
     /// Returns the backups that are due for verification, from a periodically refreshed cache.
     fn due_for_verification(&self, state: &State) -> Arc<[Uuid]> {
-        let mut cache = self.0.unchecked.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.0.unchecked.lock();
         cache.take_if(|(at, _)| at.elapsed() >= VERIFY_SCAN_INTERVAL);
         cache.get_or_insert_with(|| (Instant::now(), backups_to_reverify(state).into())).1.clone()
     }

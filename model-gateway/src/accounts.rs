@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -94,13 +95,9 @@ impl Accounts {
         Ok(Self { file: file.to_owned(), limits, by_name: Mutex::new(by_name.collect()) })
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Account>> {
-        self.by_name.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Admits a request, which counts as open until the permit is dropped. A refusal costs the key nothing.
     pub(crate) fn admit(&self, name: &str, now: Instant) -> Result<OwnedSemaphorePermit, ApiError> {
-        let mut accounts = self.lock();
+        let mut accounts = self.by_name.lock();
         let account = accounts
             .entry(name.to_owned())
             .or_insert_with(|| Account::new(self.limits, TokenCount::default(), now));
@@ -118,7 +115,7 @@ impl Accounts {
 
     /// Charges the tokens that were reported since the last call. `charged` is the running total of the request.
     pub(crate) fn charge(&self, name: &str, charged: &mut TokenCount, reported: TokenCount, now: Instant) {
-        let mut accounts = self.lock();
+        let mut accounts = self.by_name.lock();
         let Some(account) = accounts.get_mut(name) else { return };
         let prompt = reported.prompt_tokens.saturating_sub(charged.prompt_tokens);
         let completion = reported.completion_tokens.saturating_sub(charged.completion_tokens);
@@ -130,11 +127,11 @@ impl Accounts {
     }
 
     pub(crate) fn usage(&self, name: &str) -> TokenCount {
-        self.lock().get(name).map(|account| account.usage).unwrap_or_default()
+        self.by_name.lock().get(name).map(|account| account.usage).unwrap_or_default()
     }
 
     fn all_usage(&self) -> BTreeMap<String, TokenCount> {
-        self.lock().iter().map(|(name, account)| (name.clone(), account.usage)).collect()
+        self.by_name.lock().iter().map(|(name, account)| (name.clone(), account.usage)).collect()
     }
 
     /// Fails if the counts could not be saved.

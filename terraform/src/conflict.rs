@@ -2,9 +2,9 @@
 //!
 //! A refused request is retried while the apply makes progress. Once every running operation is blocked, the conflict is final.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rempart_api::client::ClientError;
 use rempart_api::{ErrorCode, Problem, ProblemType, Urn};
 use tokio::sync::watch;
@@ -75,19 +75,15 @@ pub struct OperationGuard<'a> {
 
 impl Drop for OperationGuard<'_> {
     fn drop(&mut self) {
-        let mut counts = self.operations.counts();
+        let mut counts = self.operations.0.lock();
         *(self.counter)(&mut counts) -= 1;
         counts.last_progress = Some(Instant::now());
     }
 }
 
 impl Operations {
-    fn counts(&self) -> MutexGuard<'_, OperationCounts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn count(&self, counter: fn(&mut OperationCounts) -> &mut usize) -> OperationGuard<'_> {
-        let mut counts = self.counts();
+        let mut counts = self.0.lock();
         *counter(&mut counts) += 1;
         counts.last_progress = Some(Instant::now());
         OperationGuard { operations: self, counter }
@@ -105,7 +101,7 @@ impl Operations {
 
     /// Returns how long all running operations have been blocked.
     pub fn stalled_for(&self) -> Duration {
-        let counts = self.counts();
+        let counts = self.0.lock();
         let since = counts.last_progress.filter(|_| counts.blocked >= counts.running);
         since.map(|since| since.elapsed()).unwrap_or_default()
     }

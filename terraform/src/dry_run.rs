@@ -6,9 +6,9 @@
 //! Refusals are only warnings, because resources may be deleted or grants made between plan and apply.
 
 use std::collections::HashSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rempart_api::client::{Client, ClientError};
 use rempart_api::dry_run::MAX_WRITES;
 use rempart_api::{Problem, ProblemType, Urn};
@@ -83,12 +83,12 @@ impl DryRunner {
         let Some(urn) = urn_of(resource, &plan.state) else { return Vec::new() };
         let Some(index) = self.record(resource, &urn, (prior, config), plan) else { return Vec::new() };
         let Some(problem) = self.problem_for(client, index).await else {
-            return self.planned().take_new_caveats();
+            return self.planned.lock().take_new_caveats();
         };
         // Skip its dependents, which would be refused only because of this refusal.
-        self.planned().skipped.push(urn.to_string());
+        self.planned.lock().skipped.push(urn.to_string());
         let failure = ClientError::Problem(Box::new(problem));
-        if self.planned().may_resolve(&urn, &failure) {
+        if self.planned.lock().may_resolve(&urn, &failure) {
             return Vec::new();
         }
         let mut refusals = from_failure(resource, "plan", &urn, &failure);
@@ -101,11 +101,7 @@ impl DryRunner {
 
     /// Disables further dry runs.
     pub fn disable(&self) {
-        self.planned().is_over = true;
-    }
-
-    fn planned(&self) -> MutexGuard<'_, PlannedWrites> {
-        self.planned.lock().unwrap_or_else(PoisonError::into_inner)
+        self.planned.lock().is_over = true;
     }
 
     /// Records the planned write and returns its index, or `None` if it cannot be dry-run.
@@ -116,7 +112,7 @@ impl DryRunner {
         (prior, config): (Option<&Object>, &Object),
         plan: &Plan,
     ) -> Option<usize> {
-        let mut planned = self.planned();
+        let mut planned = self.planned.lock();
         if planned.is_over {
             return None;
         }
@@ -165,7 +161,7 @@ impl DryRunner {
         let mut answers = self.results.lock().await;
         if answers.len() <= index {
             let writes = {
-                let planned = self.planned();
+                let planned = self.planned.lock();
                 if planned.is_over || planned.writes.len() > MAX_WRITES {
                     return None;
                 }
@@ -173,7 +169,7 @@ impl DryRunner {
             };
             // No retries: warnings must not delay a plan.
             match client.clone().patient(Duration::ZERO).dry_run_with_warnings(&writes).await {
-                Ok(report) => (*answers, self.planned().caveats) = report,
+                Ok(report) => (*answers, self.planned.lock().caveats) = report,
                 Err(_) => {
                     self.disable();
                     return None;

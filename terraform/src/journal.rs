@@ -11,8 +11,9 @@
 use std::fmt::Display;
 use std::fs;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, Once, PoisonError};
+use std::sync::Once;
 
+use parking_lot::Mutex;
 use rempart_api::Urn;
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
@@ -57,10 +58,6 @@ impl Journal {
         fs::read_to_string(self.path(key, extension)).unwrap_or_default()
     }
 
-    fn returned(&self) -> MutexGuard<'_, Vec<Urn>> {
-        self.returned.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the token for creating `urn`: that of an apply that was killed, or a new one.
     pub fn begin_create(&self, urn: &Urn) -> String {
         let mut token = self.read(urn, CREATING);
@@ -73,7 +70,7 @@ impl Journal {
 
     /// Notes that Terraform receives the new resource. Its token stays until [`Journal::close`], in case Terraform is killed.
     pub fn end_create(&self, urn: &Urn) {
-        self.returned().push(urn.clone());
+        self.returned.lock().push(urn.clone());
     }
 
     /// Discards the token of a resource that is in the state.
@@ -83,7 +80,7 @@ impl Journal {
 
     /// Discards the tokens of all returned resources. Terraform shuts a provider down only after it has recorded them.
     pub fn close(&self) {
-        self.returned().drain(..).for_each(|urn| self.confirm(&urn));
+        self.returned.lock().drain(..).for_each(|urn| self.confirm(&urn));
     }
 
     /// Voids the holder records of earlier commands, since their holders may have left the state.

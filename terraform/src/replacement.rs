@@ -16,8 +16,9 @@
 //! ```
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rempart_api::client::{Client, ClientError};
 use rempart_api::workflow::{Batch, BatchWrite, Mode};
 use rempart_api::{Kind, Reference, Scope, Urn};
@@ -91,13 +92,9 @@ pub enum Claim {
 }
 
 impl Replacements {
-    fn lock_names(&self) -> MutexGuard<'_, PlannedNames> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records that a resource is in the state and on the server.
     pub fn record_existing(&self, urn: Urn, state: &Object) {
-        self.lock_names().record_existing(urn, state);
+        self.0.lock().record_existing(urn, state);
     }
 
     /// Records a permanent deletion, so that a new block with the same name does not count as a replacement.
@@ -105,7 +102,7 @@ impl Replacements {
     /// # Errors
     /// When cascading replacements have already been planned for the resource.
     pub fn record_deletion(&self, urn: &Urn) -> Result<(), Diagnostic> {
-        let mut names = self.lock_names();
+        let mut names = self.0.lock();
         names.existing.remove(urn);
         names.replaced.remove(urn);
         if names.cascading.contains(urn) {
@@ -127,7 +124,7 @@ impl Replacements {
     ) -> Result<(), Diagnostic> {
         let Some(urn) = urn_of(resource, &plan.state) else { return Ok(()) };
         let has_it = prior.and_then(|prior| urn_of(resource, prior)).as_ref() == Some(&urn);
-        if *self.lock_names().planned.entry(urn.clone()).or_insert(has_it) == has_it {
+        if *self.0.lock().planned.entry(urn.clone()).or_insert(has_it) == has_it {
             Ok(())
         } else {
             Err(duplicate_name(&urn))
@@ -136,17 +133,17 @@ impl Replacements {
 
     /// Returns whether the resource is planned to be deleted and recreated.
     pub fn is_replaced(&self, urn: &Urn) -> bool {
-        self.lock_names().replaced.contains(urn)
+        self.0.lock().replaced.contains(urn)
     }
 
     /// Returns whether an existing resource has deletion protection.
     pub fn is_protected(&self, urn: &Urn) -> bool {
-        self.lock_names().protected.contains(urn)
+        self.0.lock().protected.contains(urn)
     }
 
     /// Returns whether a block has been planned with this name.
     pub fn is_planned(&self, urn: &Urn) -> bool {
-        self.lock_names().planned.contains_key(urn)
+        self.0.lock().planned.contains_key(urn)
     }
 
     /// Makes `plan` a replacement if the resource holds one that is replaced, and returns a warning with the reason.
@@ -157,7 +154,7 @@ impl Replacements {
         plan: &mut Plan,
     ) -> Option<Diagnostic> {
         let urn = urn_of(resource, prior.unwrap_or(&plan.state))?;
-        let mut names = self.lock_names();
+        let mut names = self.0.lock();
         let Some(prior) = prior else {
             if names.existing.contains(&urn) {
                 names.replaced.insert(urn);
@@ -197,7 +194,7 @@ impl Replacements {
     /// Acquires the lock for creating or deleting under a name.
     pub async fn claim(&self, urn: Urn) -> OwnedMutexGuard<Claim> {
         let claim = {
-            let mut names = self.lock_names();
+            let mut names = self.0.lock();
             // The planning records for this name are now obsolete.
             names.planned.remove(&urn);
             names.existing.remove(&urn);

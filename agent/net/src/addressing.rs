@@ -12,9 +12,10 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
 use std::num::NonZeroU32;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::io::Errno;
 use rustix::net::sockopt::{set_ipv6_multicast_hops, set_ipv6_multicast_loop, set_ipv6_unicast_hops};
 use rustix::net::{AddressFamily, SocketType, ipproto, socket};
@@ -131,7 +132,7 @@ impl AddressServers {
                 .with_action(action)
         })?;
         let known = ResponderState { network: network.clone(), taps, resolver };
-        let mut servers = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut servers = self.servers.lock();
         servers.retain(|_, server| !server.state_tx.is_closed());
         let server = match servers.entry(network.uid) {
             Entry::Occupied(server) => server.into_mut(),
@@ -159,20 +160,20 @@ impl AddressServers {
 
     /// Returns whether a NIC's guest has requested its addresses since [`AddressServers::forget`].
     pub(crate) fn has_dhcp_request(&self, nic: Uuid) -> bool {
-        self.dhcp_clients.lock().unwrap_or_else(PoisonError::into_inner).contains(&nic)
+        self.dhcp_clients.lock().contains(&nic)
     }
 
     /// Resets the state of a NIC whose guest is starting.
     pub(crate) fn forget(&self, nic: Uuid) {
-        self.dhcp_clients.lock().unwrap_or_else(PoisonError::into_inner).remove(&nic);
+        self.dhcp_clients.lock().remove(&nic);
         // Its new tap may have the index of the old one.
-        for server in self.servers.lock().unwrap_or_else(PoisonError::into_inner).values_mut() {
+        for server in self.servers.lock().values_mut() {
             server.memberships.retain(|(_, member), _| *member != nic);
         }
     }
 
     pub(crate) fn shut_down(&self, network: Uuid) {
-        self.servers.lock().unwrap_or_else(PoisonError::into_inner).remove(&network);
+        self.servers.lock().remove(&network);
     }
 }
 
@@ -217,7 +218,7 @@ impl ResponderSockets<UdpSocket> {
 
 impl ResponderSockets<tokio::net::UdpSocket> {
     async fn serve(self, mut state_rx: watch::Receiver<ResponderState>, dhcp_clients: DhcpClients) {
-        let note = |nic| _ = dhcp_clients.lock().unwrap_or_else(PoisonError::into_inner).insert(nic);
+        let note = |nic| _ = dhcp_clients.lock().insert(nic);
         let mut known = state_rx.borrow().clone();
         let mut advertise = tokio::time::interval(ADVERTISE_INTERVAL);
         let (mut dhcp4, mut dhcp6, mut icmp) =

@@ -14,10 +14,11 @@ use std::fs::File;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use ipnet::IpNet;
+use parking_lot::Mutex;
 
 use crate::error::{Error, ErrorContext as _};
 use crate::firewall::external;
@@ -104,7 +105,7 @@ impl Edge {
 
     /// Adapts the rules to the current policy, if the edge exists.
     pub(crate) fn update_rules(&self) -> Result<(), Error> {
-        let _turn = self.created.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.created.lock();
         self.path().map_or(Ok(()), |path| in_namespace(&path, || self.apply_rules()))
     }
 
@@ -196,7 +197,7 @@ impl Edge {
 
     /// Creates the edge namespace and moves the provider interface into it, if not yet done.
     pub(crate) fn ensure(&self) -> Result<(), Error> {
-        let mut created = self.created.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut created = self.created.lock();
         if *created {
             return Ok(());
         }

@@ -16,14 +16,14 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use uuid::Uuid;
 
-use crate::balancing::health::lock;
 use crate::error::{Error, ErrorContext as _};
 use crate::host::HostConfig;
 use crate::kernel::namespace::{Namespace, in_namespace};
@@ -83,11 +83,11 @@ impl Proxies {
     }
 
     pub(crate) fn states(&self) -> BTreeMap<Uuid, (ProxyState, ProxyTraffic)> {
-        lock(&self.observations).iter().map(|(uid, seen)| (*uid, (seen.state, seen.traffic))).collect()
+        self.observations.lock().iter().map(|(uid, seen)| (*uid, (seen.state, seen.traffic))).collect()
     }
 
     pub(crate) fn acme_tokens(&self, balancer: Uuid) -> Vec<String> {
-        lock(&self.observations).get(&balancer).map(|seen| seen.acme_tokens.clone()).unwrap_or_default()
+        self.observations.lock().get(&balancer).map(|seen| seen.acme_tokens.clone()).unwrap_or_default()
     }
 
     /// Makes `config` the desired configuration of the proxy in `front`. `announce` is called whenever its state changes.
@@ -97,7 +97,7 @@ impl Proxies {
         config: ProxyConfig,
         announce: impl Fn() + Send + 'static,
     ) -> Result<(), Error> {
-        match lock(&self.threads).entry(front.name().to_owned()) {
+        match self.threads.lock().entry(front.name().to_owned()) {
             // The thread receives for as long as its handle exists.
             Entry::Occupied(handle) => _ = handle.get().configs.send(config),
             Entry::Vacant(slot) => {
@@ -125,7 +125,7 @@ impl Proxies {
 
     /// Stops the proxy in `front` if there is one, and deletes its files.
     pub(crate) fn remove(&self, front: &Namespace) -> Result<(), Error> {
-        let handle = lock(&self.threads).remove(front.name());
+        let handle = self.threads.lock().remove(front.name());
         if let Some(SupervisorHandle { configs, thread }) = handle {
             // A supervisor that still ran would start the proxy again.
             drop(configs);
@@ -174,7 +174,8 @@ impl Supervisor {
             if let Some((state, traffic)) = observed {
                 let tokens: &[String] =
                     if state == ProxyState::Failed { &[] } else { &self.config.acme_tokens };
-                let old = lock(observations)
+                let old = observations
+                    .lock()
                     .insert(balancer, Observation { state, traffic, acme_tokens: tokens.to_vec() });
                 if last_state.replace(state) != Some(state)
                     || old.is_some_and(|old| old.acme_tokens != tokens)
@@ -188,7 +189,7 @@ impl Supervisor {
                 Err(RecvTimeoutError::Disconnected) => break,
             }
         }
-        lock(observations).remove(&balancer);
+        observations.lock().remove(&balancer);
     }
 
     /// Takes the next step. Returns the counters if the desired configuration is in force, and `None` while the outcome is open.

@@ -9,8 +9,9 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::error::Error;
@@ -40,7 +41,7 @@ impl TunnelFilter {
 
     /// Allows exactly `hosts` to send packets with this VNI. Deletes the table when no network is left.
     pub(crate) fn admit(&self, vni: u32, hosts: &BTreeSet<IpAddr>) -> Result<(), Error> {
-        let _turn = self.update_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.update_lock.lock();
         let own = format!(" . {vni:#x}");
         in_namespace(&self.host, || {
             let peers_of =
@@ -60,7 +61,7 @@ impl TunnelFilter {
 impl TunnelFilter {
     /// Reinstalls the rules if another program removed them, for example with `nft flush ruleset`.
     pub(crate) fn restore(&self) -> Result<(), Error> {
-        let _turn = self.update_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.update_lock.lock();
         in_namespace(&self.host, || match self.rulesets.read(RULESET_NAME) {
             Some(rules) if nft::elements(MAIN_TABLE, PEERS[0].0).is_err() => {
                 tracing::warn!("the rules that protect tunnels were removed from this host; restoring them");

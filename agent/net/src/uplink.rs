@@ -19,9 +19,10 @@ use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ipnet::IpNet;
+use parking_lot::Mutex;
 
 use self::forwarding::Forwarding;
 use crate::error::{Error, ErrorContext as _};
@@ -95,16 +96,12 @@ impl Uplink {
         Uplink { host, policy, rulesets, state: Arc::default() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, UplinkState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn is_wanted(&self, state: &UplinkState) -> bool {
         self.host.provider.is_none() && self.policy.get().host_uplink && !state.is_disconnected
     }
 
     pub(crate) fn is_enabled(&self) -> bool {
-        self.is_wanted(&self.lock())
+        self.is_wanted(&self.state.lock())
     }
 
     /// Returns the path of the host's namespace, while guests use its uplink.
@@ -114,11 +111,11 @@ impl Uplink {
 
     /// Returns the address through which the agent reaches the upstream resolver.
     pub(crate) fn resolver(&self) -> Option<IpAddr> {
-        advertised_resolver(&self.lock().routing.as_ref()?.resolvers)
+        advertised_resolver(&self.state.lock().routing.as_ref()?.resolvers)
     }
 
     pub(crate) fn upstream_resolvers(&self) -> Vec<IpAddr> {
-        self.lock().routing.iter().flat_map(|routing| routing.resolvers.clone()).collect()
+        self.state.lock().routing.iter().flat_map(|routing| routing.resolvers.clone()).collect()
     }
 
     /// Runs `work` in the host's namespace, with the lock held.
@@ -127,7 +124,7 @@ impl Uplink {
         action: &str,
         work: impl FnOnce(&mut UplinkState) -> io::Result<T> + Send,
     ) -> Result<T, Error> {
-        in_namespace(&self.host.namespace, || work(&mut self.lock()).with_action(|| action.to_owned()))
+        in_namespace(&self.host.namespace, || work(&mut self.state.lock()).with_action(|| action.to_owned()))
     }
 
     /// Connects the network whose namespace is at `path` to the host.
@@ -212,7 +209,7 @@ impl Uplink {
 
     /// Ends [`Uplink::disconnect`], and returns whether it was in force.
     pub(crate) fn reconnect(&self) -> bool {
-        std::mem::take(&mut self.lock().is_disconnected)
+        std::mem::take(&mut self.state.lock().is_disconnected)
     }
 
     /// Reads the host's configuration again, and adapts the rules to it and to the policy.

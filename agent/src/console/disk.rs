@@ -9,6 +9,7 @@
 
 use crate::disk::snapshot_reader::SnapshotReader;
 use crate::disk::volumes::Volumes;
+use parking_lot::Mutex;
 use rempart_proto::agent::v1::DiskPart;
 use rempart_proto::console::close;
 use rempart_proto::console::v1::{Close, FileHead, Reason};
@@ -17,7 +18,7 @@ use sha2::{Digest as _, Sha256};
 use std::collections::VecDeque;
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
@@ -50,7 +51,7 @@ struct DownloadPermit {
 
 impl Drop for DownloadPermit {
     fn drop(&mut self) {
-        lock(&self.free).push(self.number);
+        self.free.lock().push(self.number);
     }
 }
 
@@ -95,7 +96,7 @@ impl DiskDownloads {
             Uuid::try_parse(text).map_err(|_| close(Reason::Failed, "the disk ID is not a valid UUID"))
         };
         let (volume, snapshot) = (uid(&request.volume_uid)?, uid(&request.snapshot_uid)?);
-        let Some(number) = lock(&self.free).pop() else {
+        let Some(number) = self.free.lock().pop() else {
             let message = format!(
                 "this host is already serving its maximum of {MAX_DOWNLOADS} disk downloads; try again later"
             );
@@ -150,12 +151,12 @@ impl DiskDownloads {
     fn file(&self, ids: (Uuid, Uuid), socket: &Path) -> io::Result<(SnapshotReader, Arc<GeneratedQcow2>)> {
         let mut export =
             SnapshotReader::open(self.volumes.driver(ids.0).map_err(io::Error::other)?, ids.1, socket)?;
-        if let Some((_, file)) = lock(&self.files).iter().find(|(known, _)| *known == ids) {
+        if let Some((_, file)) = self.files.lock().iter().find(|(known, _)| *known == ids) {
             return Ok((export, file.clone()));
         }
         let (size_bytes, data) = export.layout()?;
         let file = Arc::new(GeneratedQcow2::new(size_bytes, data));
-        let mut files = lock(&self.files);
+        let mut files = self.files.lock();
         files.push_front((ids, file.clone()));
         files.truncate(CACHED_FILES);
         Ok((export, file))
@@ -181,8 +182,4 @@ fn pieces(
         }
     }
     Ok(())
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -11,10 +11,11 @@
 use super::log;
 use super::ring::RingBuffer;
 use crate::layout::DataDir;
+use parking_lot::Mutex;
 use rempart_proto::console::CHUNK_BYTES;
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
@@ -84,7 +85,8 @@ impl SerialPorts {
                 port
             }
         };
-        let (position, ended) = (port.output.ring().before_end(REPLAY_BYTES), port.output.ended.subscribe());
+        let (position, ended) =
+            (port.output.ring.lock().before_end(REPLAY_BYTES), port.output.ended.subscribe());
         Ok(SerialViewer { port, position, ended })
     }
 
@@ -111,7 +113,7 @@ async fn forward_output(mut from_guest: OwnedReadHalf, output: Arc<SerialOutput>
     loop {
         match from_guest.read(&mut chunk).await {
             Ok(count) if count > 0 => {
-                output.ring().push(&chunk[..count]);
+                output.ring.lock().push(&chunk[..count]);
                 // The value is unchanged; sending it wakes the viewers.
                 output.ended.send_replace(false);
             }
@@ -130,12 +132,6 @@ async fn forward_input(mut to_guest: OwnedWriteHalf, mut typing: mpsc::Receiver<
     }
 }
 
-impl SerialOutput {
-    fn ring(&self) -> MutexGuard<'_, RingBuffer> {
-        self.ring.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl SerialViewer {
     /// Returns the port's input channel.
     pub(super) fn input(&self) -> SerialInput {
@@ -147,7 +143,7 @@ impl SerialViewer {
         loop {
             // Mark the notification as seen before reading, so that no wake-up is lost.
             let ended = *self.ended.borrow_and_update();
-            let piece = self.port.output.ring().read(self.position, CHUNK_BYTES);
+            let piece = self.port.output.ring.lock().read(self.position, CHUNK_BYTES);
             if piece.missed > 0 {
                 self.position += piece.missed;
                 let notice = format!("\r\n[{} bytes of output skipped]\r\n", piece.missed);

@@ -8,12 +8,13 @@ use super::volume::VolumeMetadata;
 use super::{DiskError, usage};
 use crate::desired::{Volume, VolumePool};
 use addresses::AddressHistory;
+use parking_lot::Mutex;
 use rempart_ceph::{CephError, CephPool, Health, PoolStatus};
 use rempart_proto::agent::v1 as wire;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use uuid::Uuid;
@@ -71,7 +72,7 @@ impl CephPools {
     /// Starts the checks that are due, and returns the last status of each pool; `None` if one has none yet.
     pub fn statuses(&self) -> Option<Vec<wire::Pool>> {
         let names: Vec<_> = self.names().collect();
-        let Checks { drained, pools, .. } = &mut *lock(&self.checks);
+        let Checks { drained, pools, .. } = &mut *self.checks.lock();
         pools.retain(|name, _| names.contains(name));
         for name in names {
             let check = pools.entry(name.clone()).or_default();
@@ -144,30 +145,30 @@ impl CephPools {
         pool.unblock(&own)?;
         // The host would otherwise still report the entry once its fence is gone.
         self.names().for_each(|name| self.check(&name, None));
-        lock(&self.checks).unblocked = true;
+        self.checks.lock().unblocked = true;
         Ok(())
     }
 
     /// Returns whether this host has left a blocklist since the last call.
     pub fn take_unblocked(&self) -> bool {
-        std::mem::take(&mut lock(&self.checks).unblocked)
+        std::mem::take(&mut self.checks.lock().unblocked)
     }
 
     fn with_history<T>(&self, directory: &Path, work: impl FnOnce(&mut AddressHistory) -> T) -> T {
         let load = || AddressHistory::load(directory, &self.boot_id);
-        work(lock(&self.addresses).entry(directory.to_owned()).or_insert_with(load))
+        work(self.addresses.lock().entry(directory.to_owned()).or_insert_with(load))
     }
 
     /// Sets or clears `noout` for this host's OSDs, in the background.
     pub fn set_drained(&self, drained: bool) {
-        lock(&self.checks).drained = Some(drained);
+        self.checks.lock().drained = Some(drained);
         self.statuses();
     }
 
     /// Forgets the metadata of a volume whose epoch has changed: another host may have had it meanwhile.
     pub fn note_epoch(&self, volume: &Volume) {
         if volume.pool.as_ref().is_some_and(|pool| self.has(&pool.name)) {
-            let mut cached = lock(&self.metadata.0);
+            let mut cached = self.metadata.0.lock();
             let entry = cached.entry(volume.uid).or_default();
             if entry.epoch != volume.epoch {
                 *entry = CacheEntry { epoch: volume.epoch, loaded: None };
@@ -205,7 +206,7 @@ impl CephPools {
                 pool.id, wanted.id
             )));
         }
-        match lock(&self.checks).pools.get(&wanted.name).and_then(|check| check.last.as_ref()) {
+        match self.checks.lock().pools.get(&wanted.name).and_then(|check| check.last.as_ref()) {
             Some((_, last)) if !last.trouble.is_empty() => Err(unusable(last.trouble.clone())),
             _ => Ok(pool),
         }
@@ -213,12 +214,12 @@ impl CephPools {
 
     /// Returns whether a pool was full at its last check. Waits for Ceph if there has been none.
     pub(super) fn is_full(&self, pool: &CephPool) -> bool {
-        let known = lock(&self.checks).full.get(&pool.id).copied();
+        let known = self.checks.lock().full.get(&pool.id).copied();
         known.unwrap_or_else(|| self.query(pool).is_ok_and(|status| status.is_full))
     }
 
     fn query(&self, pool: &CephPool) -> Result<PoolStatus, CephError> {
-        pool.status().inspect(|status| _ = lock(&self.checks).full.insert(pool.id, status.is_full))
+        pool.status().inspect(|status| _ = self.checks.lock().full.insert(pool.id, status.is_full))
     }
 
     /// Passes a change of the drain on, and queries the pool's status. Blocks.
@@ -245,7 +246,7 @@ impl CephPools {
         };
         let is_answered = status.is_ok();
         let mut status = wire::Pool { name: name.to_owned(), ..status.unwrap_or_else(unusable) };
-        let Checks { pools, unblocked, .. } = &mut *lock(&self.checks);
+        let Checks { pools, unblocked, .. } = &mut *self.checks.lock();
         if let Some(check) = pools.get_mut(name) {
             let last = check.last.take().map(|(_, last)| last);
             let was_blocklisted = last.as_ref().is_some_and(|last| last.blocklisted);
@@ -301,7 +302,7 @@ struct CacheEntry {
 
 impl MetadataCache {
     pub(super) fn get(&self, volume: Uuid) -> Result<Option<VolumeMetadata>, DiskError> {
-        lock(&self.0).get(&volume).and_then(|entry| entry.loaded.clone()).ok_or(DiskError::NotLoaded)
+        self.0.lock().get(&volume).and_then(|entry| entry.loaded.clone()).ok_or(DiskError::NotLoaded)
     }
 
     /// Stores and returns the outcome of reading a volume's metadata. After a failure, it is unknown.
@@ -310,15 +311,11 @@ impl MetadataCache {
         volume: Uuid,
         loaded: Result<Option<VolumeMetadata>, DiskError>,
     ) -> Result<Option<VolumeMetadata>, DiskError> {
-        lock(&self.0).entry(volume).or_default().loaded = loaded.as_ref().ok().cloned();
+        self.0.lock().entry(volume).or_default().loaded = loaded.as_ref().ok().cloned();
         loaded
     }
 
     pub(super) fn forget(&self, volume: Uuid) {
-        lock(&self.0).entry(volume).or_default().loaded = None;
+        self.0.lock().entry(volume).or_default().loaded = None;
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

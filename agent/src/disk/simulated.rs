@@ -11,11 +11,11 @@ use super::volume::VolumeMetadata;
 use super::{DiskError, GuestFiles, ImageCache, VolumeOrigin, VolumeStore};
 use crate::desired::{Blob, Seed};
 use crate::layout::DataDir;
+use parking_lot::Mutex;
 use rempart_proto::agent::v1::DiskUsage;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use uuid::Uuid;
 use volume::SimulatedVolume;
 
@@ -70,7 +70,7 @@ impl SimulatedDisks {
 
     /// Returns the object counts.
     pub fn content(&self) -> ObjectCounts {
-        let state = self.lock();
+        let state = self.state.lock();
         ObjectCounts {
             volumes: state.volumes.len(),
             seeds: state.seeds.len(),
@@ -80,11 +80,7 @@ impl SimulatedDisks {
 
     /// Sets the reported file system usage. Until then, none is reported.
     pub fn set_usage(&self, usage: DiskUsage) {
-        self.lock().usage = Some(usage);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().usage = Some(usage);
     }
 
     fn pooled_file(&self, volume: Uuid) -> Option<PathBuf> {
@@ -99,7 +95,7 @@ impl SimulatedDisks {
 
 impl VolumeStore for SimulatedDisks {
     fn usage(&self) -> io::Result<Option<DiskUsage>> {
-        Ok(self.lock().usage)
+        Ok(self.state.lock().usage)
     }
 
     fn pools(&self) -> Option<Vec<super::Pool>> {
@@ -108,7 +104,11 @@ impl VolumeStore for SimulatedDisks {
 
     fn link(&self, volume: Uuid, pool: &super::VolumePool) -> Result<super::pool::PoolLink, DiskError> {
         let may_have_data = self.pooled_file(volume).ok_or_else(|| DiskError::no_pool(pool))?.exists();
-        Ok(super::pool::PoolLink { exists: self.lock().links.contains(&volume), may_have_data, rbd: None })
+        Ok(super::pool::PoolLink {
+            exists: self.state.lock().links.contains(&volume),
+            may_have_data,
+            rbd: None,
+        })
     }
 
     fn create_link(&self, volume: Uuid, pool: &super::VolumePool) -> Result<(), DiskError> {
@@ -116,7 +116,7 @@ impl VolumeStore for SimulatedDisks {
         if let Some(size_bytes) = std::fs::read_to_string(file).ok().and_then(|text| text.parse().ok()) {
             self.volume(volume)?.create(size_bytes, VolumeContent::Blank)?;
         }
-        self.lock().links.insert(volume);
+        self.state.lock().links.insert(volume);
         Ok(())
     }
 
@@ -130,7 +130,7 @@ impl VolumeStore for SimulatedDisks {
         size_bytes: u64,
         origin: VolumeOrigin<'_>,
     ) -> Result<(), DiskError> {
-        if let Some(file) = self.pooled_file(volume).filter(|_| self.lock().links.contains(&volume)) {
+        if let Some(file) = self.pooled_file(volume).filter(|_| self.state.lock().links.contains(&volume)) {
             std::fs::write(&file, size_bytes.to_string()).map_err(DiskError::at(&file))?;
         }
         let (VolumeOrigin::Image(blob) | VolumeOrigin::Snapshot(_, Some(blob))) = origin else {
@@ -143,7 +143,7 @@ impl VolumeStore for SimulatedDisks {
 
     fn delete_volume(&self, volume: Uuid) -> Result<(), DiskError> {
         if let Some(file) =
-            self.pooled_file(volume).filter(|file| self.lock().links.remove(&volume) && file.exists())
+            self.pooled_file(volume).filter(|file| self.state.lock().links.remove(&volume) && file.exists())
         {
             std::fs::remove_file(&file).map_err(DiskError::at(&file))?;
         }
@@ -153,11 +153,11 @@ impl VolumeStore for SimulatedDisks {
 
 impl ImageCache for SimulatedDisks {
     fn captures(&self) -> io::Result<BTreeMap<Uuid, BTreeSet<Uuid>>> {
-        Ok(self.lock().captures.clone())
+        Ok(self.state.lock().captures.clone())
     }
 
     fn create_capture(&self, volume: Uuid, image: Uuid) -> Result<(), DiskError> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if !state.volumes.contains_key(&volume) {
             return Err(self.missing(volume));
         }
@@ -170,7 +170,7 @@ impl ImageCache for SimulatedDisks {
     }
 
     fn drop_capture(&self, volume: Uuid, image: Uuid) -> Result<(), DiskError> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let Some(images) = state.captures.get_mut(&volume) {
             images.remove(&image);
             if images.is_empty() {
@@ -181,16 +181,16 @@ impl ImageCache for SimulatedDisks {
     }
 
     fn image(&self, blob: &Blob) -> ImageState {
-        if self.lock().images.contains(blob) { ImageState::Verified } else { ImageState::Missing }
+        if self.state.lock().images.contains(blob) { ImageState::Verified } else { ImageState::Missing }
     }
 
     fn fetch_image(&self, blob: &Blob) -> Result<(), DiskError> {
-        self.lock().images.insert(blob.clone());
+        self.state.lock().images.insert(blob.clone());
         Ok(())
     }
 
     fn verify_image(&self, blob: &Blob) -> Result<(), DiskError> {
-        if self.lock().images.contains(blob) {
+        if self.state.lock().images.contains(blob) {
             Ok(())
         } else {
             Err(DiskError::ImageMissing(blob.sha256.clone()))
@@ -200,11 +200,11 @@ impl ImageCache for SimulatedDisks {
 
 impl GuestFiles for SimulatedDisks {
     fn seed(&self, instance: Uuid) -> Option<String> {
-        self.lock().seeds.get(&instance).cloned()
+        self.state.lock().seeds.get(&instance).cloned()
     }
 
     fn write_seed(&self, instance: Uuid, seed: &Seed) -> Result<(), DiskError> {
-        self.lock().seeds.insert(instance, seed::fingerprint(seed));
+        self.state.lock().seeds.insert(instance, seed::fingerprint(seed));
         Ok(())
     }
 
@@ -212,7 +212,7 @@ impl GuestFiles for SimulatedDisks {
     fn mark_first_boot(&self, _instance: Uuid, _with: &str) {}
 
     fn remove_seed(&self, instance: Uuid) -> Result<(), DiskError> {
-        self.lock().seeds.remove(&instance);
+        self.state.lock().seeds.remove(&instance);
         Ok(())
     }
 
@@ -226,11 +226,11 @@ impl GuestFiles for SimulatedDisks {
     }
 
     fn has_run_dir(&self, instance: Uuid) -> bool {
-        self.lock().run_dirs.contains(&instance)
+        self.state.lock().run_dirs.contains(&instance)
     }
 
     fn create_run_dir(&self, instance: Uuid) -> Result<(), DiskError> {
-        self.lock().run_dirs.insert(instance);
+        self.state.lock().run_dirs.insert(instance);
         Ok(())
     }
 
@@ -240,7 +240,7 @@ impl GuestFiles for SimulatedDisks {
     }
 
     fn remove_run_dir(&self, instance: Uuid) -> Result<(), DiskError> {
-        self.lock().run_dirs.remove(&instance);
+        self.state.lock().run_dirs.remove(&instance);
         Ok(())
     }
 }

@@ -13,10 +13,11 @@
 //! a call fails as unavailable, get another.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
+use parking_lot::Mutex;
 use rempart_identity::pool::PoolSettings;
 use rempart_identity::{Credentials, ExpectedPeer, Lane, Pool};
 use tokio::sync::watch;
@@ -84,14 +85,14 @@ impl Controllers {
 
     /// Returns the configured addresses, followed by those learnt since.
     pub fn addresses(&self) -> Vec<String> {
-        let learnt = self.0.learnt.lock().unwrap_or_else(PoisonError::into_inner);
+        let learnt = self.0.learnt.lock();
         let others = learnt.iter().filter(|address| !self.0.configured.contains(address));
         self.0.configured.iter().chain(others).cloned().collect()
     }
 
     /// Records and persists the addresses that a controller announced.
     pub fn learn(&self, addresses: Vec<String>) {
-        let mut learnt = self.0.learnt.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut learnt = self.0.learnt.lock();
         if *learnt == addresses {
             return;
         }

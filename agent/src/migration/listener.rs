@@ -7,7 +7,7 @@ use crate::ledger::migrations::{MigrationProgress, MigrationRecord};
 use rempart_identity::AcceptedStream;
 use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio_stream::StreamExt as _;
 
@@ -24,7 +24,7 @@ impl Migrations {
 
     /// Starts the listener unless it runs, and returns its address.
     pub(super) fn listen(self: &Arc<Self>) -> Result<SocketAddr> {
-        let mut listening = self.listening.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut listening = self.listening.lock();
         if let Some(address) = *listening {
             return Ok(address);
         }

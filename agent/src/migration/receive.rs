@@ -16,7 +16,6 @@ use crate::{console, durable, layout};
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::PoisonError;
 
 impl Migrations {
     /// Returns this host's path of a file of the migration.
@@ -42,7 +41,7 @@ impl Migrations {
 
     pub(super) fn receive_files(&self, migration: &Migration, channel: &mut Channel) -> Result<()> {
         let lock = self.lock_of(migration.uid);
-        let _exclusive = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _exclusive = lock.lock();
         let offer: Offer = channel.receive()?;
         let layout = self.accept_offer(migration, &offer);
         if offer.preflight.is_some() {

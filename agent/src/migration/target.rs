@@ -14,7 +14,7 @@ use crate::networks::GuestConnections;
 use crate::plan;
 use base64::Engine as _;
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use uuid::Uuid;
 
 impl Migrations {
@@ -138,7 +138,7 @@ impl Migrations {
     /// Takes the members over. `connections` returns the guest's tracked connections, which follow the handover.
     fn take_over_with(&self, uid: Uuid, connections: impl FnOnce() -> GuestConnections) -> Result<()> {
         let (executor, lock) = (&self.context.executor, self.lock_of(uid));
-        let _exclusive = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _exclusive = lock.lock();
         // The migration may have turned out cold since the connection was opened.
         let Some(record) = self.record(uid) else { return Ok(()) };
         let migration = &record.migration;

@@ -7,7 +7,7 @@ use rempart_net::{CheckFailure, CheckPeer};
 use rempart_proto::agent::v1 as wire;
 use tokio::task::spawn_blocking;
 
-use super::{Networks, lock};
+use super::Networks;
 use crate::stop::StopSignal;
 
 /// The time for a test to succeed. Peers learn of a check at their next heartbeat, so they start up to one interval later.
@@ -62,7 +62,7 @@ impl Networks {
                 peers,
                 message,
             };
-            *lock(&self.check_result) = Some(wire::CheckResult {
+            *self.check_result.lock() = Some(wire::CheckResult {
                 round: order.round,
                 failures: failures.into_iter().map(message).collect(),
             });

@@ -9,7 +9,7 @@ use rempart_proto::agent::v1 as wire;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use super::{Networks, lock};
+use super::Networks;
 use crate::stop::StopSignal;
 
 /// The pause after a round of changes. It bounds the work and the log entries that flapping members cause.
@@ -60,7 +60,7 @@ impl Networks {
 
     fn apply_health(&self, uid: Uuid) {
         let slot = self.slot(uid);
-        let mut applied = lock(&slot);
+        let mut applied = slot.lock();
         // A network that is not applied gets the results with its next reconciliation.
         if let Some(Err(error)) = applied.as_ref().map(|network| self.plane.apply_health(network)) {
             tracing::warn!(network = %uid, %error, "failed to update the members of a load balancer; retrying");

@@ -1,6 +1,6 @@
 //! The networks of a migrating guest: its taps on the target, the switch of its routes, and its tracked connections.
 
-use super::{NetworkError, Networks, lock};
+use super::{NetworkError, Networks};
 use rempart_net::{Network, TrackedConnection};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,7 +37,7 @@ impl Networks {
         {
             let uid = network?.uid;
             let slot = self.slot(uid);
-            let mut applied = lock(&slot);
+            let mut applied = slot.lock();
             let network = self.desired(uid)?;
             self.apply(&mut applied, &network)?;
             self.plane.attach(&network, nic)?;

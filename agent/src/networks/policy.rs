@@ -12,7 +12,7 @@ use rempart_net::{HostPolicy, HostSurvey};
 use rempart_proto::agent::v1 as wire;
 use tokio::sync::watch;
 
-use super::{Networks, lock};
+use super::Networks;
 use crate::stop::StopSignal;
 
 /// The interval between surveys. It bounds the guests' outage after another program has flushed the host's rules.
@@ -71,7 +71,7 @@ impl Networks {
 
     fn take_survey(&self) {
         let survey = match self.plane.survey() {
-            Ok(survey) => message(survey, lock(&self.check_result).clone()),
+            Ok(survey) => message(survey, self.check_result.lock().clone()),
             Err(error) => return tracing::warn!(%error, "failed to apply the network policy; retrying"),
         };
         if self.survey.borrow().as_ref() != Some(&survey) {

@@ -12,10 +12,11 @@
 use crate::desired::Object;
 use crate::execute::{ActionError, Executor};
 use crate::plan::{Action, Claim};
+use parking_lot::Mutex;
 use std::any::Any;
 use std::collections::{BTreeSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc};
 use uuid::Uuid;
@@ -81,7 +82,7 @@ impl WorkerPool {
 
     /// Queues a sequence. Returns at once.
     pub(super) fn submit(&self, sequence: StepSequence) {
-        let mut work = self.0.lock();
+        let mut work = self.0.work.lock();
         work.waiting.push_back(sequence);
         if work.at_work == 0 {
             self.0.spawn_worker(&mut work);
@@ -93,8 +94,8 @@ impl WorkerPool {
 
     /// Discards queued sequences, and waits for the running ones to end.
     pub(super) async fn drain(&self) {
-        self.0.lock().waiting.clear();
-        while self.0.lock().at_work > 0 {
+        self.0.work.lock().waiting.clear();
+        while self.0.work.lock().at_work > 0 {
             self.0.done.notified().await;
         }
     }
@@ -102,15 +103,11 @@ impl WorkerPool {
 
 impl Drop for WorkerPool {
     fn drop(&mut self) {
-        self.0.lock().waiting.clear();
+        self.0.work.lock().waiting.clear();
     }
 }
 
 impl Inner {
-    fn lock(&self) -> MutexGuard<'_, WorkQueue> {
-        self.work.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn spawn_worker(self: &Arc<Self>, work: &mut WorkQueue) {
         work.at_work += 1;
         let inner = self.clone();
@@ -121,7 +118,7 @@ impl Inner {
     async fn watch(self: Arc<Self>) {
         loop {
             tokio::time::sleep(MOMENT).await;
-            let mut work = self.lock();
+            let mut work = self.work.lock();
             if work.waiting.is_empty() || work.at_work == self.max_workers {
                 work.is_watched = false;
                 return;
@@ -146,7 +143,7 @@ impl Inner {
 
     /// Returns the next sequence, or `None` if the worker should exit.
     fn next(&self) -> Option<StepSequence> {
-        let mut work = self.lock();
+        let mut work = self.work.lock();
         let next = work.waiting.pop_front();
         if next.is_none() {
             work.at_work -= 1;

@@ -1,7 +1,7 @@
 //! Notifies the core of hypervisor events, and tracks the affected domains.
 
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -27,17 +27,13 @@ impl ChangeNotifier {
         Self { counter: watch::Sender::new(0), changed: Mutex::new(changed) }
     }
 
-    fn lock(&self) -> MutexGuard<'_, ChangedDomains> {
-        self.changed.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn notify(&self, uuid: Uuid) {
-        self.lock().uuids.insert(uuid);
+        self.changed.lock().uuids.insert(uuid);
         self.counter.send_modify(|rings| *rings = rings.wrapping_add(1));
     }
 
     pub(crate) fn notify_all(&self) {
-        self.lock().all = true;
+        self.changed.lock().all = true;
         self.counter.send_modify(|rings| *rings = rings.wrapping_add(1));
     }
 
@@ -47,10 +43,10 @@ impl ChangeNotifier {
 
     #[cfg(test)]
     pub(crate) fn is_quiet(&self) -> bool {
-        *self.lock() == ChangedDomains::default()
+        *self.changed.lock() == ChangedDomains::default()
     }
 
     pub(crate) fn take_changed(&self) -> ChangedDomains {
-        std::mem::take(&mut *self.lock())
+        std::mem::take(&mut *self.changed.lock())
     }
 }

@@ -11,9 +11,9 @@
 //! Until then nothing is started: the host may be going down, and the service waits for each of its guests to be off.
 
 use super::{Domain, OffCause};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 use uuid::Uuid;
 
@@ -53,7 +53,7 @@ impl HostShutdown {
             text.split_whitespace().filter_map(|word| Uuid::parse_str(word).ok()).collect();
         // If the clock was set back, the file's time is in the future and its age is unknown.
         let over = written.elapsed().map_or(true, |age| age >= OVER_AFTER);
-        let mut observations = self.observations.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut observations = self.observations.lock();
         if observations.written != Some(written) {
             *observations = ShutdownObservations { written: Some(written), ran_again: BTreeSet::new() };
         }

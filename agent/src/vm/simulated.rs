@@ -13,10 +13,11 @@ use crate::disk::simulated::SimulatedDisks;
 use crate::disk::source::DiskSource;
 use crate::disk::{DiskError, VolumeStore as _};
 use crate::keys::VolumeKey;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -66,7 +67,7 @@ impl SimulatedHypervisor {
 
     /// From now on every call fails as unavailable for this reason; `None` ends that. Guests run on.
     pub fn set_outage(&self, reason: Option<&str>) {
-        self.lock().outage = reason.map(str::to_owned);
+        self.state.lock().outage = reason.map(str::to_owned);
         self.changes.notify_all();
     }
 
@@ -78,7 +79,7 @@ impl SimulatedHypervisor {
     /// Adds a foreign domain that has `files` open while it runs.
     pub fn add_foreign_on(&self, domain: Domain, files: Vec<PathBuf>) {
         let uuid = domain.uuid;
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.domains.insert(uuid, domain);
         state.files.insert(uuid, files);
         drop(state);
@@ -87,7 +88,7 @@ impl SimulatedHypervisor {
 
     /// Simulates a running guest's write hitting a full disk.
     pub fn fill_disk(&self, uuid: Uuid) {
-        if let Some(domain) = self.lock().domains.get_mut(&uuid).filter(|domain| domain.running) {
+        if let Some(domain) = self.state.lock().domains.get_mut(&uuid).filter(|domain| domain.running) {
             domain.paused = true;
             domain.full_disks = vec!["vda".into()];
         }
@@ -96,7 +97,7 @@ impl SimulatedHypervisor {
 
     /// Simulates a running guest stopping by itself.
     pub fn end(&self, uuid: Uuid, cause: OffCause) {
-        if let Some(domain) = self.lock().domains.get_mut(&uuid) {
+        if let Some(domain) = self.state.lock().domains.get_mut(&uuid) {
             switch_off(domain, cause);
         }
         self.changes.notify(uuid);
@@ -104,7 +105,7 @@ impl SimulatedHypervisor {
 
     /// Simulates a host reboot: all guests are off, with no known cause.
     pub fn reboot_host(&self) {
-        for domain in self.lock().domains.values_mut() {
+        for domain in self.state.lock().domains.values_mut() {
             (domain.running, domain.paused) = (false, false);
             domain.full_disks.clear();
             domain.off_cause = None;
@@ -116,10 +117,6 @@ impl SimulatedHypervisor {
     #[cfg(test)]
     pub(crate) fn is_quiet(&self) -> bool {
         self.changes.is_quiet()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Changes a volume that a running guest has: a simulated one, or a real file.
@@ -162,7 +159,7 @@ impl SimulatedHypervisor {
     }
 
     fn available(&self) -> Result<MutexGuard<'_, State>, HypervisorError> {
-        let state = self.lock();
+        let state = self.state.lock();
         match &state.outage {
             Some(reason) => Err(HypervisorError::Unavailable(reason.clone())),
             None => Ok(state),
@@ -297,7 +294,7 @@ impl Hypervisor for SimulatedHypervisor {
     }
 
     fn attach_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError> {
-        self.lock().volumes.extend(file_of(disk));
+        self.state.lock().volumes.extend(file_of(disk));
         self.change_devices(uuid, |attached| {
             attached.disks.insert(disk.volume, disk.slot);
             attached.limit(disk);

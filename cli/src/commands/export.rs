@@ -30,9 +30,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rempart_api::storage::BootMode;
 use rempart_api::{ErrorCode, Kind, Reference, ResourceView, Urn};
 use serde_json::json;
@@ -120,7 +120,7 @@ pub(crate) async fn run(
         }
     };
     session.screen.clear();
-    let left = snapshot.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
+    let left = snapshot.lock().take();
     if let Some(left) = left {
         let deletion = tokio::time::timeout(CLEANUP_TIMEOUT, request_deletion(session, &left)).await;
         let is_deleted = match deletion {
@@ -380,7 +380,7 @@ impl Exporter<'_> {
     }
 
     fn hold(&self, snapshot: Option<Urn>) {
-        *self.snapshot.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = snapshot;
+        *self.snapshot.lock() = snapshot;
     }
 
     /// Returns the disks that an earlier run downloaded and that are still intact.

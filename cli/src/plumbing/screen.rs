@@ -4,10 +4,11 @@
 //! not if `NO_COLOR` is set.
 
 use std::io::{IsTerminal as _, Write as _};
-use std::sync::{Mutex, OnceLock};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use parking_lot::Mutex;
 
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::scope_options::ScopeOptions;
@@ -72,7 +73,7 @@ impl Screen {
             // Ignore a closed standard error.
             let _ = writeln!(std::io::stderr(), "{text}");
         };
-        match &*self.line() {
+        match &*self.line.lock() {
             Some(line) => line.suspend(write_note),
             None => write_note(),
         }
@@ -91,13 +92,13 @@ impl Screen {
 
     /// Sets the message to print on Ctrl-C.
     pub(crate) fn if_interrupted(&self, text: impl Into<String>) {
-        *self.interrupted.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = Some(text.into());
+        *self.interrupted.lock() = Some(text.into());
     }
 
     /// Clears the progress line, and takes the Ctrl-C message.
     pub(crate) fn interrupted(&self) -> Option<String> {
         self.clear();
-        self.interrupted.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take()
+        self.interrupted.lock().take()
     }
 
     /// Starts a progress indicator labelled `what`.
@@ -109,7 +110,7 @@ impl Screen {
             }
             bar.enable_steady_tick(Duration::from_millis(120));
             bar.set_message(label.to_owned());
-            *self.line() = Some(bar);
+            *self.line.lock() = Some(bar);
         }
         Progress { screen: self, label: label.to_owned(), status: Mutex::new(String::new()) }
     }
@@ -126,19 +127,15 @@ impl Screen {
             bar.set_style(style.progress_chars("=> "));
         }
         bar.set_message(label.to_owned());
-        *self.line() = Some(bar.clone());
+        *self.line.lock() = Some(bar.clone());
         bar
     }
 
     /// Removes the progress line.
     pub(crate) fn clear(&self) {
-        if let Some(line) = self.line().take() {
+        if let Some(line) = self.line.lock().take() {
             line.finish_and_clear();
         }
-    }
-
-    fn line(&self) -> std::sync::MutexGuard<'_, Option<ProgressBar>> {
-        self.line.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 }
 
@@ -153,12 +150,12 @@ impl Progress<'_> {
     /// Shows the task's status, if it has changed.
     pub(crate) fn set_status(&self, status_text: &str) {
         let status_text = sanitise(status_text);
-        let mut status = self.status.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut status = self.status.lock();
         if *status == status_text {
             return;
         }
         let text = format!("{}: {status_text}", self.label);
-        match &*self.screen.line() {
+        match &*self.screen.line.lock() {
             Some(line) => line.set_message(text),
             None => {
                 let _ = writeln!(std::io::stderr(), "{text}");

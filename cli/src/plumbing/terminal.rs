@@ -1,8 +1,8 @@
 //! Terminal modes and prompts: hidden input, raw mode, and confirmations. The previous mode is always restored.
 
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
-use std::sync::Mutex;
 
+use parking_lot::Mutex;
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
 use crate::plumbing::failure::{Failure, Result};
@@ -38,7 +38,7 @@ impl TerminalModeGuard {
             }));
         });
         let mut mode = tcgetattr(std::io::stdin())?;
-        *SAVED_MODE.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = Some(mode.clone());
+        *SAVED_MODE.lock() = Some(mode.clone());
         change(&mut mode);
         tcsetattr(std::io::stdin(), OptionalActions::Drain, &mode)?;
         Ok(TerminalModeGuard(()))
@@ -52,7 +52,7 @@ impl Drop for TerminalModeGuard {
 }
 
 fn restore() {
-    let before = SAVED_MODE.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
+    let before = SAVED_MODE.lock().take();
     if let Some(before) = before {
         // Best effort.
         let _ = tcsetattr(std::io::stdin(), OptionalActions::Drain, &before);

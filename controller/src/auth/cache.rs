@@ -5,10 +5,11 @@
 //! tokens themselves are not stored.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use aws_lc_rs::digest::{SHA256, digest as sha2};
+use parking_lot::Mutex;
 
 use super::{Principal, Proof};
 
@@ -54,7 +55,7 @@ pub(super) fn digest(token: &str) -> TokenDigest {
 impl TokenCache {
     /// Returns the cached result for a token that is still valid.
     pub(super) fn get(&self, digest: &TokenDigest, now_unix_s: u64) -> Option<Principal> {
-        let mut halves = self.segments();
+        let mut halves = self.0.lock();
         let in_force = |known: &CachedToken| {
             now_unix_s < known.expires_unix_s && known.stale_from.is_none_or(|from| Instant::now() < from)
         };
@@ -70,12 +71,12 @@ impl TokenCache {
 
     /// Returns a counter that changes whenever the cache is cleared.
     pub(super) fn generation(&self) -> u64 {
-        self.segments().generation
+        self.0.lock().generation
     }
 
     /// Caches a verified token, unless the cache was cleared since `generation`.
     pub(super) fn insert(&self, generation: u64, digest: TokenDigest, known: CachedToken) {
-        let mut halves = self.segments();
+        let mut halves = self.0.lock();
         if halves.generation == generation {
             halves.insert(digest, known);
         }
@@ -83,12 +84,8 @@ impl TokenCache {
 
     /// Clears the cache.
     pub(super) fn clear(&self) {
-        let mut halves = self.segments();
+        let mut halves = self.0.lock();
         *halves = CacheSegments { generation: halves.generation + 1, ..CacheSegments::default() };
-    }
-
-    fn segments(&self) -> std::sync::MutexGuard<'_, CacheSegments> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -153,7 +150,7 @@ mod tests {
                 assert!(cache.get(&used, 1).is_some(), "after {number}");
             }
         }
-        let halves = cache.segments();
+        let halves = cache.0.lock();
         assert!(halves.young.len() <= SEGMENT_CAPACITY && halves.old.len() <= SEGMENT_CAPACITY);
         drop(halves);
         assert!(cache.get(&digest("0"), 1).is_none());

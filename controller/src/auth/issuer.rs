@@ -9,11 +9,12 @@
 //! Invariants: incoming tokens trigger at most one fetch per [`REFRESH_COOLDOWN`]; no request waits for the issuer longer than
 //! [`KEY_WAIT_TIMEOUT`].
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use jsonwebtoken::Validation;
 use jsonwebtoken::errors::ErrorKind;
+use parking_lot::RwLock;
 use serde_json::{Map, Value};
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
@@ -97,7 +98,7 @@ impl OidcIssuer {
     }
 
     fn cached_keys(&self) -> Arc<CachedKeys> {
-        self.cache.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.cache.read().clone()
     }
 
     /// Refreshes the keys periodically. Never returns.
@@ -143,7 +144,7 @@ impl OidcIssuer {
         let changed = !keys.same_keys_as(&self.cached_keys().keys);
         let (count, issuer) = (keys.count(), &self.settings.url.text);
         let held = Arc::new(CachedKeys { keys, endpoints, fetched_at: Some(Instant::now()) });
-        *self.cache.write().unwrap_or_else(PoisonError::into_inner) = held;
+        *self.cache.write() = held;
         if !changed {
             return;
         }

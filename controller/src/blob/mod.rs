@@ -25,9 +25,10 @@ mod store;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rempart_api::storage::{BlobFormat, BlobSpec};
 use rempart_model::{ClusterVersion, State, StoredModel};
 use rempart_proto::blob::v1::blobs_server::BlobsServer;
@@ -267,6 +268,6 @@ impl Blobs {
 
     /// Protects a blob from removal for another grace period.
     fn extend_grace(&self, name: BlobName) {
-        self.inner.last_requested.lock().unwrap_or_else(PoisonError::into_inner).insert(name, Instant::now());
+        self.inner.last_requested.lock().insert(name, Instant::now());
     }
 }

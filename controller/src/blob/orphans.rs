@@ -13,7 +13,7 @@
 //! any obstacle.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rempart_api::Timestamp;
@@ -104,7 +104,7 @@ impl Blobs {
             operation: "scanning the blobs".to_owned(),
             error: std::io::Error::other(error),
         })??;
-        let wanted = self.inner.last_requested.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let wanted = self.inner.last_requested.lock().clone();
         let (memory, now, grace) = (self.reconciler_state(), Instant::now(), self.inner.grace);
         let unneeded = local.iter().filter(|(name, _)| !referred.contains_key(name)).map(|(name, bytes)| {
             let idle = memory.unreferenced.get(name);

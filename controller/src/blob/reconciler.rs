@@ -7,9 +7,10 @@
 //! checked again.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::MutexGuard;
 use rempart_api::Kind;
 use rempart_api::storage::BlobSpec;
 use rempart_model::{Detail, ModelDetail, State};
@@ -102,7 +103,7 @@ impl Blobs {
     }
 
     pub(super) fn reconciler_state(&self) -> MutexGuard<'_, ReconcilerState> {
-        self.inner.reconciler.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.reconciler.lock()
     }
 
     /// Runs one pass and returns the duration of the scan.
@@ -178,7 +179,7 @@ impl Blobs {
     async fn remove_idle(&self, referred: &BTreeMap<BlobName, BlobSpec>, local: BTreeSet<BlobName>) {
         let now = Instant::now();
         let recent = {
-            let mut wanted = self.inner.last_requested.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut wanted = self.inner.last_requested.lock();
             wanted.retain(|_, at| now.duration_since(*at) < self.inner.grace);
             wanted.keys().copied().collect::<BTreeSet<_>>()
         };
@@ -211,7 +212,7 @@ impl Blobs {
             // A failed removal does not block the others.
             for name in due.into_iter().filter(|name| !referred.contains_key(name)) {
                 // Users of a blob mark it as wanted before checking that it exists, so it cannot be removed in between.
-                let wanted = inner.last_requested.lock().unwrap_or_else(PoisonError::into_inner);
+                let wanted = inner.last_requested.lock();
                 if wanted.get(&name).is_some_and(|at| at.elapsed() < inner.grace) {
                     continue;
                 }

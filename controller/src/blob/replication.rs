@@ -1,6 +1,6 @@
 //! Blob replication: from one replica to a majority, and from a peer to a replica that lacks the blob.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rempart_api::storage::BlobSpec;
@@ -133,7 +133,7 @@ impl Blobs {
     }
 
     fn pull_lock(&self, name: BlobName) -> Arc<tokio::sync::Mutex<()>> {
-        let mut pulling = self.inner.pull_locks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pulling = self.inner.pull_locks.lock();
         // Drop locks that no pull holds any more.
         pulling.retain(|_, turn| Arc::strong_count(turn) > 1);
         pulling.entry(name).or_default().clone()

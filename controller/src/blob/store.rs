@@ -8,9 +8,9 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use parking_lot::Mutex;
 use uuid::Uuid;
 
 use super::{BlobError, BlobName};
@@ -119,7 +119,7 @@ impl BlobStore {
         for entry in fs::read_dir(&self.dir).map_err(failed())? {
             let path = entry.map_err(failed())?.path();
             let unfinished = path.extension().is_some_and(|extension| extension == UNFINISHED);
-            if !unfinished || self.reservations().files.contains(&path) {
+            if !unfinished || self.reservations.lock().files.contains(&path) {
                 continue;
             }
             let written = fs::metadata(&path).and_then(|file| file.modified());
@@ -135,7 +135,7 @@ impl BlobStore {
     pub(super) fn begin(&self, bytes: u64) -> Result<(UnfinishedFile<'_>, File), BlobError> {
         self.create_directory()?;
         let path = self.temp_path();
-        let mut promised = self.reservations();
+        let mut promised = self.reservations.lock();
         self.check_free_space(&promised, bytes)?;
         promised.files.insert(path.clone());
         drop(promised);
@@ -173,10 +173,6 @@ impl BlobStore {
         }
         Ok(())
     }
-
-    fn reservations(&self) -> MutexGuard<'_, Reservations> {
-        self.reservations.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// A temporary file that will become a blob. Removed on drop unless finished.
@@ -189,7 +185,7 @@ pub(super) struct UnfinishedFile<'a> {
 impl UnfinishedFile<'_> {
     /// Reserves `bytes` more for this file.
     pub(super) fn reserve(&mut self, bytes: u64) -> Result<(), BlobError> {
-        let mut promised = self.store.reservations();
+        let mut promised = self.store.reservations.lock();
         self.store.check_free_space(&promised, bytes)?;
         promised.bytes += bytes;
         self.promised_bytes += bytes;
@@ -200,7 +196,7 @@ impl UnfinishedFile<'_> {
     pub(super) fn written(&mut self, bytes: u64) {
         let bytes = bytes.min(self.promised_bytes);
         self.promised_bytes -= bytes;
-        self.store.reservations().bytes -= bytes;
+        self.store.reservations.lock().bytes -= bytes;
     }
 
     /// Durably renames the file to its final name. The file must already be synced.
@@ -216,7 +212,7 @@ impl Drop for UnfinishedFile<'_> {
     fn drop(&mut self) {
         // A finished file no longer has this path; a file that cannot be removed now is swept later.
         let _ = fs::remove_file(&self.path);
-        let mut promised = self.store.reservations();
+        let mut promised = self.store.reservations.lock();
         promised.bytes -= self.promised_bytes;
         promised.files.remove(&self.path);
     }

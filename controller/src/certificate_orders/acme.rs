@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use axum::http::header::RETRY_AFTER;
@@ -16,6 +16,7 @@ use instant_acme::{
     Account, AuthorizationStatus, BodyWrapper, BytesResponse, CertificateIdentifier, ChallengeType, Error,
     HttpClient, Identifier, Key, NewOrder, Order, OrderStatus, Problem, RetryPolicy,
 };
+use parking_lot::Mutex;
 use rempart_api::Timestamp;
 use reqwest::{Body, Certificate, Url};
 use rustls::pki_types::pem::PemObject as _;
@@ -176,7 +177,7 @@ pub(super) struct OpenOrder(Order);
 
 impl AcmeSession {
     pub(super) fn requested_delay(&self) -> RequestedDelay {
-        *self.delay.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.delay.lock()
     }
 
     /// Places an order for `names`, as the successor of the chain `previous`.
@@ -299,8 +300,7 @@ impl HttpClient for AcmeSession {
             if let Some(duration) =
                 retry_after(response.headers()).or(default).filter(|_| !status.is_success())
             {
-                *delay.lock().unwrap_or_else(PoisonError::into_inner) =
-                    RequestedDelay { duration, is_for_all: status.is_server_error() };
+                *delay.lock() = RequestedDelay { duration, is_for_all: status.is_server_error() };
             }
             Ok(response.map(|body| Limited::new(body, MAX_RESPONSE_BYTES)).into())
         })

@@ -4,8 +4,9 @@
 //! is removed when its waiter is dropped.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
@@ -30,28 +31,24 @@ impl<T> PendingCallbacks<T> {
         // Version 4: 122 bits from the system's generator.
         let id = Uuid::new_v4();
         let (sender, answer) = oneshot::channel();
-        self.waiting().insert(id, Waiter { host: host.to_owned(), sender });
+        self.0.lock().insert(id, Waiter { host: host.to_owned(), sender });
         PendingCallback { id, receiver: answer, callbacks: self.clone() }
     }
 
     /// Delivers `what` from `host`. Returns false if no callback with this id is pending for that host.
     pub(super) fn deliver(&self, host: &str, id: &[u8], value: T) -> bool {
         let Ok(id) = Uuid::from_slice(id) else { return false };
-        let mut all = self.waiting();
+        let mut all = self.0.lock();
         if all.get(&id).is_none_or(|waiting| waiting.host != host) {
             return false;
         }
         all.remove(&id).is_some_and(|waiting| waiting.sender.send(value).is_ok())
     }
-
-    fn waiting(&self) -> MutexGuard<'_, HashMap<Uuid, Waiter<T>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl<T> Drop for PendingCallback<T> {
     fn drop(&mut self) {
-        self.callbacks.waiting().remove(&self.id);
+        self.callbacks.0.lock().remove(&self.id);
     }
 }
 
@@ -86,6 +83,6 @@ mod tests {
         let id = *abandoned.id.as_bytes();
         drop((waiting, abandoned));
         assert!(!callbacks.deliver("a", &id, 6), "the waiter has been dropped");
-        assert!(callbacks.waiting().is_empty());
+        assert!(callbacks.0.lock().is_empty());
     }
 }

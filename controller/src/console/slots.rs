@@ -1,8 +1,9 @@
 //! Limits open consoles per instance and per caller. The leader keeps the counts, since all consoles pass through it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use uuid::Uuid;
 
 use super::refused::ConsoleError;
@@ -33,7 +34,7 @@ pub(super) struct ConsoleSlot {
 impl ConsoleSlots {
     /// A slot for `caller`, and for `instance` unless only its log is read.
     pub(super) fn take(&self, caller: &str, instance: Option<Uuid>) -> Result<ConsoleSlot, ConsoleError> {
-        let mut counts = self.counts();
+        let mut counts = self.0.lock();
         if counts.callers.get(caller).is_some_and(|count| *count >= MAX_PER_CALLER) {
             return Err(ConsoleError::TooMany(format!(
                 "you already have {MAX_PER_CALLER} consoles open, the limit per subject; close one first"
@@ -51,15 +52,11 @@ impl ConsoleSlots {
         }
         Ok(ConsoleSlot { slots: self.clone(), instance, caller: caller.to_owned() })
     }
-
-    fn counts(&self) -> MutexGuard<'_, SlotCounts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Drop for ConsoleSlot {
     fn drop(&mut self) {
-        let mut counts = self.slots.counts();
+        let mut counts = self.slots.0.lock();
         release(&mut counts.callers, &self.caller);
         if let Some(uid) = &self.instance {
             release(&mut counts.instances, uid);
@@ -96,6 +93,6 @@ mod tests {
         drop(log);
         held.push(slots.take("alice", None).unwrap());
         held.clear();
-        assert!(slots.counts().callers.is_empty() && slots.counts().instances.is_empty());
+        assert!(slots.0.lock().callers.is_empty() && slots.0.lock().instances.is_empty());
     }
 }

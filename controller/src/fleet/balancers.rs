@@ -1,7 +1,6 @@
 //! Load balancers in a host's session: their desired state on the way out, and the health of their members and proxies on the way into the log.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::PoisonError;
 
 use rempart_model::{
     CheckKey, ClusterVersion, Command, DesiredBackend, DesiredBalancer, DesiredFront, DesiredFrontend,
@@ -107,7 +106,7 @@ pub(super) type AcmeTokens = BTreeSet<(Uuid, String)>;
 impl Fleet {
     /// Returns whether the proxy of a balancer on `host` has confirmed the challenges of an order.
     pub(crate) fn answers_challenges(&self, host: &str, balancer: Uuid, order: &OrderChallenges) -> bool {
-        let hosts = self.inner.acme_tokens.lock().unwrap_or_else(PoisonError::into_inner);
+        let hosts = self.inner.acme_tokens.lock();
         hosts
             .get(host)
             .zip(order.tokens.values().next())
@@ -164,10 +163,7 @@ impl ReportedHealth {
     /// Proposes the results that the state lacks. A report can precede the arrival of its instance, so heartbeats repeat this call.
     pub(super) async fn record(&self, session: &SessionGuard) -> Result<(), Status> {
         let confirmed = &session.fleet.inner.acme_tokens;
-        confirmed
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(session.host.clone(), self.acme_tokens.clone());
+        confirmed.lock().insert(session.host.clone(), self.acme_tokens.clone());
         let state = session.fleet.inner.replica.state();
         let Some(report) =
             self.nics.as_ref().filter(|_| state.core().version >= ClusterVersion::WITH_LOAD_BALANCERS)

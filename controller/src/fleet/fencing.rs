@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rempart_model::State;
 use rempart_proto::agent::v1::controller_message::Message as MessageToAgent;
 use rempart_proto::agent::v1::{FencingReply, FencingRequest, Instance, Presence};
@@ -24,11 +24,11 @@ pub(super) struct FencingExchanges {
 
 impl FencingExchanges {
     pub(super) fn note_heard(&self, host: &str) {
-        lock(&self.last_heard).insert(host.to_owned(), Instant::now());
+        self.last_heard.lock().insert(host.to_owned(), Instant::now());
     }
 
     pub(super) fn deliver(&self, host: &str, reply: FencingReply) {
-        if let Some(waiting) = lock(&self.pending).remove(&(host.to_owned(), reply.id)) {
+        if let Some(waiting) = self.pending.lock().remove(&(host.to_owned(), reply.id)) {
             // The request may have timed out.
             let _ = waiting.send(reply.failure);
         }
@@ -38,7 +38,7 @@ impl FencingExchanges {
 impl Fleet {
     /// Returns the time of a host's last message to this replica.
     pub fn last_heard(&self, host: &str) -> Option<Instant> {
-        lock(&self.inner.fencing.last_heard).get(host).copied()
+        self.inner.fencing.last_heard.lock().get(host).copied()
     }
 
     /// Sends a request to the agent of `host`, and returns its outcome; `None` without a reply in time.
@@ -51,7 +51,7 @@ impl Fleet {
         let exchanges = &self.inner.fencing;
         let (id, (sender, reply)) = (exchanges.last_id.fetch_add(1, Ordering::Relaxed), oneshot::channel());
         {
-            let mut pending = lock(&exchanges.pending);
+            let mut pending = exchanges.pending.lock();
             pending.retain(|_, waiting| !waiting.is_closed());
             pending.insert((host.to_owned(), id), sender);
         }
@@ -80,8 +80,4 @@ pub(super) fn eviction(uid: uuid::Uuid, epoch: u64) -> Instance {
         presence: Presence::Absent.into(),
         ..Instance::default()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

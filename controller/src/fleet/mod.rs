@@ -26,11 +26,12 @@ mod wire;
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::Stream;
+use parking_lot::Mutex;
 use rempart_proto::agent::v1::controller_message::Message as MessageToAgent;
 use rempart_proto::agent::v1::fleet_server::{Fleet as FleetRpc, FleetServer};
 use rempart_proto::agent::v1::{
@@ -140,16 +141,12 @@ impl Fleet {
 
     /// Whether a host has a session here.
     pub fn is_connected(&self, host: &str) -> bool {
-        self.sessions().contains_key(host)
-    }
-
-    fn sessions(&self) -> MutexGuard<'_, BTreeMap<String, NewestSession>> {
-        self.inner.sessions.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.sessions.lock().contains_key(host)
     }
 
     /// Returns the number of connected hosts.
     pub fn session_count(&self) -> usize {
-        self.sessions().len()
+        self.inner.sessions.lock().len()
     }
 
     /// Asks the agent of `host` to call back for a console, without waiting. Returns false if the agent is not connected to this
@@ -165,7 +162,7 @@ impl Fleet {
 
     fn send_to_host(&self, host: &str, message: MessageToAgent) -> bool {
         let message = ControllerMessage { message: Some(message) };
-        match self.sessions().get(host) {
+        match self.inner.sessions.lock().get(host) {
             Some(newest) => newest.outgoing.try_send(Ok(message)).is_ok(),
             None => false,
         }
@@ -175,7 +172,7 @@ impl Fleet {
     fn open(&self, host: &str, outgoing: &AgentSender) -> SessionGuard {
         let replaced = Arc::new(AtomicBool::new(false));
         let newest = NewestSession { replaced: replaced.clone(), outgoing: outgoing.clone() };
-        let mut sessions = self.sessions();
+        let mut sessions = self.inner.sessions.lock();
         let before = sessions.insert(host.to_owned(), newest);
         if let Some(before) = &before {
             before.replaced.store(true, Ordering::Release);
@@ -239,7 +236,7 @@ impl SessionGuard {
 
 impl Drop for SessionGuard {
     fn drop(&mut self) {
-        let mut sessions = self.fleet.sessions();
+        let mut sessions = self.fleet.inner.sessions.lock();
         // A replacing session sets the flag while it holds the sessions lock.
         if self.is_newest() {
             sessions.remove(&self.host);

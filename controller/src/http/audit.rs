@@ -13,9 +13,9 @@ mod journal;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use rempart_model::RefusalClass;
 use serde::Serialize;
 use uuid::Uuid;
@@ -78,7 +78,7 @@ impl AssistantJournal {
     /// Records a call. Call within the request's span.
     pub(super) fn record(&self, call: &AssistantCall<'_>) {
         const CLASS: &str = "assistant";
-        let mut guard = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut guard = self.0.lock();
         let (budget, journal) = &mut *guard;
         let (allowed, left_out) = budget.take(CLASS, Instant::now());
         let mut written = Ok(());
@@ -116,7 +116,7 @@ impl RefusalJournal {
     pub(super) fn record(&self, refused: &RefusedRequest<'_>) {
         let class = refused.class;
         metrics::counter!("rempart_refusals_total", "class" => class).increment(1);
-        let mut guard = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut guard = self.0.lock();
         let (budget, journal) = &mut *guard;
         let (allowed, left_out) = budget.take(class, Instant::now());
         let mut written = Ok(());

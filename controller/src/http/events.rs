@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::fmt::Write as _;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
@@ -15,6 +15,7 @@ use axum::http::{HeaderMap, Request as HttpRequest, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rempart_api::events::{Current, Gone};
 use rempart_api::{ProblemType, Urn};
 use rempart_model::{Message, message};
@@ -48,7 +49,7 @@ struct WatchPermit {
 
 impl WatchLimiter {
     fn take(&self, subject: &str) -> Result<WatchPermit, ApiError> {
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.0.lock();
         let own = counts.entry(subject.to_owned()).or_default();
         if *own >= MAX_WATCHES_PER_CALLER {
             let why = format!(
@@ -67,7 +68,7 @@ impl WatchLimiter {
 
 impl Drop for WatchPermit {
     fn drop(&mut self) {
-        let mut counts = self.watches.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.watches.0.lock();
         match counts.get_mut(&self.subject) {
             Some(own) if *own > 1 => *own -= 1,
             _ => _ = counts.remove(&self.subject),
@@ -271,6 +272,6 @@ mod tests {
         seats.pop();
         assert!(watches.take("alice").is_ok());
         drop(seats);
-        assert!(watches.0.lock().unwrap().is_empty());
+        assert!(watches.0.lock().is_empty());
     }
 }

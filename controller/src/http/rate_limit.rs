@@ -4,8 +4,9 @@
 //! timestamp, the theoretical arrival time of the generic cell rate algorithm (ITU-T I.371). Idle callers are evicted.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 /// Number of tracked callers above which those with a full burst allowance are evicted.
 const EVICTION_THRESHOLD: usize = 10_000;
@@ -32,7 +33,7 @@ impl RateLimiter {
         if self.interval.is_zero() {
             return Ok(());
         }
-        let mut even = self.arrival_times.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut even = self.arrival_times.lock();
         if even.len() >= EVICTION_THRESHOLD && !even.contains_key(caller) {
             even.retain(|_, at| *at > now);
         }
@@ -75,7 +76,7 @@ mod tests {
         for caller in 0..3 * EVICTION_THRESHOLD {
             let at = start + Duration::from_millis(caller as u64);
             rates.acquire(&caller.to_string(), at).unwrap();
-            assert!(rates.arrival_times.lock().unwrap().len() <= EVICTION_THRESHOLD);
+            assert!(rates.arrival_times.lock().len() <= EVICTION_THRESHOLD);
         }
     }
 }

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use rempart_identity::file::{read_secret, write_secret};
 use uuid::Uuid;
 
@@ -27,7 +27,7 @@ impl FoundingTokens {
 
     /// Redeems a token: returns true once per id, after the record is durable. Blocks.
     pub(super) fn redeem(&self, id: Uuid) -> io::Result<bool> {
-        let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut used = self.used.lock();
         if used.contains(&id) {
             return Ok(false);
         }

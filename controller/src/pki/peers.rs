@@ -13,9 +13,10 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::RwLock;
 use rempart_identity::pool::PoolSettings;
 use rempart_identity::{Credentials, ExpectedPeer, Lane, MuxChannel, Pool};
 use tonic::transport::Channel;
@@ -59,28 +60,24 @@ impl Peers {
 
     /// Replaces the replicas' addresses and the set of voters.
     pub fn set_members(&self, addresses: BTreeMap<u64, String>, votes: impl Fn(u64) -> bool) {
-        *self.0.members.write().unwrap_or_else(PoisonError::into_inner) = members(addresses, votes);
+        *self.0.members.write() = members(addresses, votes);
     }
 
     /// Ids of the other replicas.
     pub fn others(&self) -> Vec<u64> {
-        self.members().keys().copied().filter(|id| *id != self.0.own_id).collect()
+        self.0.members.read().keys().copied().filter(|id| *id != self.0.own_id).collect()
     }
 
     /// Returns the ids of the other voters, which count towards a majority.
     pub fn other_voters(&self) -> Vec<u64> {
-        let members = self.members();
+        let members = self.0.members.read();
         let voters = members.iter().filter(|(id, member)| **id != self.0.own_id && member.is_voter);
         voters.map(|(id, _)| *id).collect()
     }
 
     /// Returns the address of replica `id`.
     pub fn address(&self, id: u64) -> Option<String> {
-        self.members().get(&id).map(|member| member.address.clone())
-    }
-
-    fn members(&self) -> RwLockReadGuard<'_, BTreeMap<u64, Member>> {
-        self.0.members.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.members.read().get(&id).map(|member| member.address.clone())
     }
 
     /// A connection to replica `id`; none when there is no such replica.

@@ -27,14 +27,11 @@
 //!
 //! - Any effect on learners, or before there is a leader: only the timeouts apply then.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::select_all;
 use openraft::{async_runtime::watch::WatchReceiver, raft::TransferLeaderRequest};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::{Node, engine::Vote};
@@ -61,13 +58,9 @@ struct OpenCalls {
 }
 
 impl LivenessCalls {
-    fn held(&self) -> MutexGuard<'_, OpenCalls> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Registers an open call from `peer` until the returned guard is dropped.
     pub(super) fn hold(&self, peer: u64) -> CallGuard {
-        let mut held = self.held();
+        let mut held = self.0.lock();
         held.started += 1;
         let number = held.started;
         held.newest.insert(peer, number);
@@ -75,7 +68,7 @@ impl LivenessCalls {
     }
 
     pub(super) fn is_held_by(&self, peer: u64) -> bool {
-        self.held().newest.contains_key(&peer)
+        self.0.lock().newest.contains_key(&peer)
     }
 }
 
@@ -89,7 +82,7 @@ pub(super) struct CallGuard {
 
 impl Drop for CallGuard {
     fn drop(&mut self) {
-        let mut held = self.calls.held();
+        let mut held = self.calls.0.lock();
         if held.newest.get(&self.peer) == Some(&self.number) {
             held.newest.remove(&self.peer);
         }
@@ -188,7 +181,7 @@ async fn campaign_if_leader_died(
 /// Abandons the leadership of `vote`. Returns the time at which it was first abandoned and whether this call did so, or `None` if
 /// `within` has expired or the cooldown has not.
 fn abandon(abandoned: &AbandonedLeadership, vote: Vote, within: Duration) -> Option<(Instant, bool)> {
-    let mut abandoned = abandoned.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut abandoned = abandoned.lock();
     match *abandoned {
         Some((last, since)) if last == vote => (since.elapsed() < within).then_some((since, false)),
         Some((_, since)) if since.elapsed() < ABANDON_COOLDOWN => None,

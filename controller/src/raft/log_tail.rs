@@ -5,14 +5,10 @@
 //! - An entry is evicted only after it is written to disk, so every entry of the log is readable at any time.
 //! - `durable` never includes an entry that a power cut could lose.
 
-use std::{
-    collections::VecDeque,
-    io,
-    ops::Range,
-    sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
-};
+use std::{collections::VecDeque, io, ops::Range, sync::Arc};
 
 use bytes::Bytes;
+use parking_lot::RwLock;
 use rempart_wal::{Wal, WalReader};
 use tokio::sync::watch;
 
@@ -118,7 +114,7 @@ impl LogTail {
         };
         if let Some(last) = tail.disk.last_index() {
             let index = last - wal_index(0);
-            tail.write().last = tail.read_disk(index..index + 1, 0)?.first().map(|entry| entry.log_id);
+            tail.memory.write().last = tail.read_disk(index..index + 1, 0)?.first().map(|entry| entry.log_id);
         }
         Ok(tail)
     }
@@ -128,12 +124,12 @@ impl LogTail {
     }
 
     pub(super) fn vote(&self) -> Option<Vote> {
-        self.read().vote
+        self.memory.read().vote
     }
 
     /// Records the latest vote. Call only after the vote is on disk.
     pub(super) fn set_vote(&self, vote: Vote) {
-        self.write().vote = Some(vote);
+        self.memory.write().vote = Some(vote);
     }
 
     /// Returns whether the latest vote is for `me` in `term`, and no membership entry follows index `members`.
@@ -141,20 +137,20 @@ impl LogTail {
     /// openraft passes both to the store before any peer can see them: a vote before it is granted, an entry before it is sent.
     /// After a membership entry is truncated, the result stays false for longer than necessary.
     pub(super) fn still_leader(&self, me: u64, term: u64, members: u64) -> bool {
-        let memory = self.read();
+        let memory = self.memory.read();
         let voted = |vote: &Vote| vote.leader_id == LeaderId { term, node_id: me };
         memory.vote.as_ref().is_some_and(voted) && memory.membership_index <= Some(members)
     }
 
     /// Returns the ids of the last purged entry and of the last entry, which are equal if the log is empty.
     pub(super) fn ends(&self) -> (Option<LogId>, Option<LogId>) {
-        let memory = self.read();
+        let memory = self.memory.read();
         (memory.purged, memory.last)
     }
 
     /// Caches `entries`, making them readable before they are on disk.
     pub(super) fn push(&self, entries: &[Entry]) {
-        let mut memory = self.write();
+        let mut memory = self.memory.write();
         for entry in entries {
             memory.push(entry.clone());
         }
@@ -163,7 +159,7 @@ impl LogTail {
     /// Drops any cached entries after `last`. Call after truncating the log on disk.
     pub(super) fn truncate_after(&self, last: Option<LogId>) {
         let end = last.map_or(0, |id| id.index + 1);
-        let mut memory = self.write();
+        let mut memory = self.memory.write();
         while memory.tail.back().is_some_and(|entry| entry.log_id.index >= end) {
             memory.pop_back();
         }
@@ -172,7 +168,7 @@ impl LogTail {
 
     /// Drops cached entries up to `upto`. Call after purging the log on disk.
     pub(super) fn purge(&self, upto: LogId) {
-        let mut memory = self.write();
+        let mut memory = self.memory.write();
         while memory.start().is_some_and(|start| start <= upto.index) {
             memory.pop_front();
         }
@@ -200,7 +196,7 @@ impl LogTail {
         max_bytes: usize,
     ) -> io::Result<Vec<Entry>> {
         let from_disk = {
-            let memory = self.read();
+            let memory = self.memory.read();
             let tail_start = memory.start().unwrap_or(memory.written);
             // Entries before the first one on disk were purged.
             let start = range.start.max(self.start_on_disk().unwrap_or(tail_start));
@@ -244,28 +240,20 @@ impl LogTail {
     fn start_on_disk(&self) -> Option<u64> {
         self.disk.first_index().map(|first| first - wal_index(0))
     }
-
-    fn read(&self) -> RwLockReadGuard<'_, TailCache> {
-        self.memory.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, TailCache> {
-        self.memory.write().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Called by the writer thread.
 impl LogTail {
     /// Records that all entries below `end` are written to disk.
     pub(super) fn written(&self, end: u64) {
-        let mut memory = self.write();
+        let mut memory = self.memory.write();
         memory.written = end;
         memory.shrink(self.limit_bytes);
     }
 
     /// Records that all written entries are durable.
     pub(super) fn synced(&self) {
-        let end = self.read().written;
+        let end = self.memory.read().written;
         self.durable.send_modify(|durable| {
             durable.end = end;
             durable.syncs += 1;
@@ -274,7 +262,7 @@ impl LogTail {
 
     /// Records that the log on disk now ends before `index`.
     pub(super) fn truncated(&self, index: u64) {
-        let mut memory = self.write();
+        let mut memory = self.memory.write();
         memory.written = memory.written.min(index);
         drop(memory);
         self.durable.send_modify(|durable| durable.end = durable.end.min(index));

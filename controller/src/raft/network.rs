@@ -15,7 +15,7 @@ use std::{
     collections::HashMap,
     fmt, io,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::{Duration, Instant},
@@ -32,6 +32,7 @@ use openraft::{
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
+use parking_lot::Mutex;
 use rempart_identity::{
     Credentials, ExpectedPeer, Lane, Pool,
     pool::{PoolSettings, was_refused},
@@ -185,7 +186,7 @@ impl Network {
 
     /// Returns a client for one peer, which connects on first use.
     pub(super) fn peer(&self, target: u64, address: &str) -> Peer {
-        let mut lines = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lines = self.peers.lock();
         Peer {
             from: self.replica_id,
             target,
@@ -304,7 +305,7 @@ impl Peer {
     /// Records why the peer rejected entries or a snapshot, or `None` if it accepted them. Logs once per reason, not once per
     /// attempt.
     fn record_refusal(&self, why: Option<String>) {
-        let mut last = self.state.refusal.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.state.refusal.lock();
         if let Some(why) = why.as_ref().filter(|_| *last != why) {
             tracing::warn!(peer = self.target, why, "replica rejects replication");
         }
@@ -336,7 +337,7 @@ impl Peer {
             Err(_) => Err(Timeout { action, id: self.from, target: self.target, timeout }.into()),
         };
         let outcome = answer.as_ref().map(|_| ());
-        self.state.outage.lock().unwrap_or_else(PoisonError::into_inner).record(self.target, outcome);
+        self.state.outage.lock().record(self.target, outcome);
         answer
     }
 }
@@ -391,7 +392,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             })
             .await?;
         let answer = wire::decode_appended(&answer).map_err(|error| unreachable(&error))?;
-        let recorded = self.state.acked.lock().unwrap_or_else(PoisonError::into_inner).record(&sent, &answer);
+        let recorded = self.state.acked.lock().record(&sent, &answer);
         recorded.map_err(|why| unreachable(&why))?;
         if !is_heartbeat {
             self.record_refusal(None);

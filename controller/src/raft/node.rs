@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     ops::Range,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -14,6 +14,7 @@ use openraft::{
     async_runtime::watch::WatchReceiver,
     errors::{ClientWriteError, ForwardToLeader},
 };
+use parking_lot::Mutex;
 use rempart_identity::Credentials;
 use rempart_model::Outcome;
 use tokio::{
@@ -399,7 +400,7 @@ impl Node {
         if let Err(error) = self.0.raft.shutdown().await {
             tracing::error!(replica = self.replica_id(), %error, "consensus did not shut down cleanly");
         }
-        let threads = self.0.threads.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let threads = self.0.threads.lock().take();
         if let Some(threads) = threads {
             join(threads).await;
         }

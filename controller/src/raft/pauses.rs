@@ -3,9 +3,10 @@
 //! A follower that was starved of CPU time, or stopped, wakes up with an expired election timer, and the leader's lease has lapsed
 //! meanwhile. It would win an election before it reads the next heartbeat, and every agent would have to reconnect.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 /// This process's record of its own pauses. Cheap to clone.
@@ -37,7 +38,7 @@ impl PauseDetector {
 
     /// Returns whether a pause has ended so recently that the leader has had less than an election timeout to be heard.
     pub(super) fn has_just_resumed(&self) -> bool {
-        let (mut times, now) = (self.times.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
+        let (mut times, now) = (self.times.lock(), Instant::now());
         if now - std::mem::replace(&mut times.last_awake, now) > self.silence * 3 / 4 {
             times.last_resumed = Some(now);
         }

@@ -12,11 +12,7 @@
 //! - A machine that failed or panicked is never called again.
 //! - A snapshot is frozen on the machine's thread between two runs, and written on another thread.
 
-use std::{
-    io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{io, sync::Arc, time::Duration};
 
 use futures::{Stream, StreamExt};
 use openraft::{
@@ -24,6 +20,7 @@ use openraft::{
     alias::{SnapshotMetaOf, SnapshotOf},
     storage::{ApplyResponder, EntryResponder, RaftStateMachine},
 };
+use parking_lot::Mutex;
 use rempart_model::planted;
 use tokio::{
     runtime::Handle,
@@ -64,11 +61,7 @@ pub(super) struct ApplyTimer(Arc<Mutex<Option<Instant>>>);
 impl ApplyTimer {
     /// Returns the duration of the current run, or `None` if idle.
     pub(super) fn elapsed(&self) -> Option<Duration> {
-        self.lock().map(|since| since.elapsed())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().map(|since| since.elapsed())
     }
 }
 
@@ -129,9 +122,9 @@ impl StateMachineAdapter {
         if reached.map_err(|_| thread_died("log"))?.end <= last {
             return Err(io::Error::other("the log failed, so committed entries cannot be applied"));
         }
-        *self.apply_timer.lock() = Some(Instant::now());
+        *self.apply_timer.0.lock() = Some(Instant::now());
         let applied = self.send_and_wait(|done| ApplyRequest::Run { items, done }).await;
-        *self.apply_timer.lock() = None;
+        *self.apply_timer.0.lock() = None;
         self.position = Some(applied??);
         Ok(())
     }

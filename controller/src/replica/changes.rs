@@ -1,8 +1,9 @@
 //! Change notifications for host sessions, each about its own host's objects, and for watchers of a host resource.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rempart_api::{Kind, Urn};
 use rempart_model::{Object, State};
 use tokio::sync::Notify;
@@ -36,7 +37,8 @@ impl ChangeTracker {
     /// Subscribes a session to the changes of `host`. A second session of the same host takes over; the first receives nothing more.
     pub(super) fn subscribe(self: &Arc<Self>, host: &str) -> HostChanges {
         let notify = Arc::new(Notify::new());
-        self.hosts()
+        self.pending
+            .lock()
             .insert(host.to_owned(), PendingChanges { notify: notify.clone(), objects: BTreeSet::new() });
         HostChanges { host: host.to_owned(), notify, changes: self.clone() }
     }
@@ -44,20 +46,8 @@ impl ChangeTracker {
     /// Subscribes a connection to changes of the host resource itself.
     pub(super) fn watch(self: &Arc<Self>, host: &str) -> HostWatch {
         let notify = Arc::new(Notify::new());
-        self.watched().entry(host.to_owned()).or_default().push(notify.clone());
+        self.watched.lock().entry(host.to_owned()).or_default().push(notify.clone());
         HostWatch { host: host.to_owned(), notify, changes: self.clone() }
-    }
-
-    fn watched(&self) -> MutexGuard<'_, BTreeMap<String, Vec<Arc<Notify>>>> {
-        self.watched.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn hosts(&self) -> MutexGuard<'_, BTreeMap<String, PendingChanges>> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn unpublished(&self) -> MutexGuard<'_, BTreeMap<String, BTreeSet<Urn>>> {
-        self.unpublished.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a possible change to a network that `host` carries.
@@ -67,7 +57,7 @@ impl ChangeTracker {
 
     /// Records a change that concerns every host, such as the cluster version.
     pub(super) fn note_all_hosts(&self) {
-        let hosts: Vec<String> = self.hosts().keys().cloned().collect();
+        let hosts: Vec<String> = self.pending.lock().keys().cloned().collect();
         hosts.iter().for_each(|host| self.note_for(host, &Urn::global(Kind::Host, host)));
     }
 
@@ -90,7 +80,7 @@ impl ChangeTracker {
     }
 
     fn note_for(&self, host: &str, object: &Urn) {
-        let mut unpublished = self.unpublished();
+        let mut unpublished = self.unpublished.lock();
         match unpublished.get_mut(host) {
             Some(objects) => _ = objects.insert(object.clone()),
             None => _ = unpublished.insert(host.to_owned(), [object.clone()].into()),
@@ -99,23 +89,23 @@ impl ChangeTracker {
 
     /// Marks everything as changed, and notifies all subscribers.
     pub(super) fn notify_all(&self, state: &State) {
-        for (host, pending) in self.hosts().iter_mut() {
+        for (host, pending) in self.pending.lock().iter_mut() {
             pending.objects.extend(state.on_host(host).map(|object| object.urn.clone()));
             pending.objects.extend(state.networks_on(host).into_keys());
             pending.objects.insert(Urn::global(Kind::Host, host));
             pending.notify.notify_one();
         }
-        self.watched().values().flatten().for_each(|notify| notify.notify_one());
+        self.watched.lock().values().flatten().for_each(|notify| notify.notify_one());
         self.publish();
     }
 
     /// Delivers the recorded changes. Call after publishing the State that contains them.
     pub(super) fn publish(&self) {
-        let unpublished = std::mem::take(&mut *self.unpublished());
+        let unpublished = std::mem::take(&mut *self.unpublished.lock());
         if unpublished.is_empty() {
             return;
         }
-        let (mut hosts, watched) = (self.hosts(), self.watched());
+        let (mut hosts, watched) = (self.pending.lock(), self.watched.lock());
         for (host, mut objects) in unpublished {
             if objects.iter().any(|urn| urn.kind() == Kind::Host) {
                 watched.get(&host).into_iter().flatten().for_each(|notify| notify.notify_one());
@@ -144,7 +134,7 @@ impl HostChanges {
     /// Returns the objects changed since the last call. Look them up in a State obtained afterwards: an older one may lack the
     /// changes.
     pub fn take(&self) -> BTreeSet<Urn> {
-        let mut hosts = self.changes.hosts();
+        let mut hosts = self.changes.pending.lock();
         match hosts.get_mut(&self.host) {
             Some(pending) if Arc::ptr_eq(&pending.notify, &self.notify) => {
                 std::mem::take(&mut pending.objects)
@@ -170,7 +160,7 @@ impl HostWatch {
 
 impl Drop for HostWatch {
     fn drop(&mut self) {
-        let mut watched = self.changes.watched();
+        let mut watched = self.changes.watched.lock();
         if let Some(bells) = watched.get_mut(&self.host) {
             bells.retain(|notify| !Arc::ptr_eq(notify, &self.notify));
             if bells.is_empty() {
@@ -182,7 +172,7 @@ impl Drop for HostWatch {
 
 impl Drop for HostChanges {
     fn drop(&mut self) {
-        let mut hosts = self.changes.hosts();
+        let mut hosts = self.changes.pending.lock();
         if hosts.get(&self.host).is_some_and(|pending| Arc::ptr_eq(&pending.notify, &self.notify)) {
             hosts.remove(&self.host);
         }

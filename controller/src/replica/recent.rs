@@ -4,8 +4,8 @@
 //! reader lists everything instead. So a slow reader costs no memory.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use rempart_api::Urn;
 
 /// Maximum number of changes retained.
@@ -35,12 +35,8 @@ impl RecentChanges {
         RecentChanges(Mutex::new(ChangeBuffer { complete_after: index, changes: VecDeque::new() }))
     }
 
-    fn lock(&self) -> MutexGuard<'_, ChangeBuffer> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn record(&self, index: u64, urn: &Urn) {
-        let mut buffer = self.lock();
+        let mut buffer = self.0.lock();
         if buffer.changes.len() >= CAPACITY
             && let Some((oldest, _)) = buffer.changes.pop_front()
         {
@@ -51,7 +47,7 @@ impl RecentChanges {
 
     /// Discards all changes, and marks those up to entry `index` as unknown.
     pub(super) fn forget(&self, index: u64) {
-        *self.lock() = ChangeBuffer { complete_after: index, changes: VecDeque::new() };
+        *self.0.lock() = ChangeBuffer { complete_after: index, changes: VecDeque::new() };
     }
 
     /// Returns about `most` resources that changed after entry `after` and up to entry `upto`, or `None` if that range is not
@@ -63,7 +59,7 @@ impl RecentChanges {
         most: usize,
         is_wanted: impl Fn(&Urn) -> bool,
     ) -> Option<ChangePage> {
-        let buffer = self.lock();
+        let buffer = self.0.lock();
         if after < buffer.complete_after || after > upto {
             return None;
         }
@@ -116,7 +112,7 @@ mod tests {
     fn buffer_is_bounded() {
         let recent = RecentChanges::after(0);
         (1..=CAPACITY as u64 + 5).for_each(|index| recent.record(index, &urn(index)));
-        assert_eq!(recent.lock().changes.len(), CAPACITY);
+        assert_eq!(recent.0.lock().changes.len(), CAPACITY);
         assert_eq!(recent.between(4, CAPACITY as u64, 1, |_| true), None);
         assert!(recent.between(5, CAPACITY as u64, 1, |_| true).is_some());
         recent.forget(99);

@@ -247,7 +247,7 @@ fn listen(
             replica: core.replica.clone(),
             projection: core.projection.clone(),
             fleet: services.fleet.clone(),
-            counted_at: std::sync::Mutex::default(),
+            counted_at: parking_lot::Mutex::default(),
         };
         tokio::spawn(telemetry::measure_postgres(core.store.clone()));
         let collect = move || telemetry.collect();

@@ -4,8 +4,8 @@
 //! announces its login again.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::auth::{LoginRequest, unix_s};
@@ -26,7 +26,7 @@ pub(super) struct PendingLogins(Mutex<BTreeMap<String, LoginRequest>>);
 
 impl PendingLogins {
     pub(super) fn answer(&self, call: &LoginCall) -> Option<LoginRequest> {
-        let mut by_code = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_code = self.0.lock();
         match call {
             LoginCall::Find(code) => {
                 by_code.get(code).filter(|login| unix_s() < login.expires_unix_s()).cloned()
@@ -62,5 +62,5 @@ fn a_flood_does_not_grow_the_table_and_an_expired_login_is_not_found() {
     };
     assert!((0..CAPACITY + 100).all(|code| is_found(code.to_string(), unix_s())));
     assert!(!is_found("late".into(), unix_s() - 600));
-    assert_eq!(table.0.lock().unwrap().len(), CAPACITY);
+    assert_eq!(table.0.lock().len(), CAPACITY);
 }

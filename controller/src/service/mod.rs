@@ -37,9 +37,10 @@ mod watch;
 mod workflow;
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rempart_api::{Kind, Phase, Provider, console, events, standing};
 use rempart_model::{
     Answer, ClusterVersion, Command, Envelope, Outcome, State, ViewOptions, view_context, view_in,

@@ -3,9 +3,9 @@
 //! Callers wait out an election. Once an outage has lasted as long as their timeout, calls fail fast: making each caller wait again
 //! would not end it.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{CALL_TIMEOUT, Fault, Service, ServiceError};
@@ -34,12 +34,8 @@ enum ProbeResult {
 pub(super) struct OutageTracker(Mutex<ProbeResult>);
 
 impl OutageTracker {
-    fn lock(&self) -> MutexGuard<'_, ProbeResult> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn record(&self, answer: Result<(), ServiceError>) {
-        let mut last_result = self.lock();
+        let mut last_result = self.0.lock();
         *last_result = match answer {
             Ok(()) => ProbeResult::Available,
             Err(ServiceError::Fault(Fault::NoLeader | Fault::LeaderUnreachable | Fault::LeadershipLost)) => {
@@ -54,7 +50,7 @@ impl OutageTracker {
     }
 
     fn has_lasted(&self, for_this_long: Duration) -> bool {
-        matches!(*self.lock(), ProbeResult::Unavailable(since) if since.elapsed() >= for_this_long)
+        matches!(*self.0.lock(), ProbeResult::Unavailable(since) if since.elapsed() >= for_this_long)
     }
 }
 
@@ -83,7 +79,7 @@ impl Service {
     /// # Errors
     /// The cause of the outage, as far as this replica knows.
     pub fn check_serving(&self) -> Result<(), Fault> {
-        match &*self.inner.outage.lock() {
+        match &*self.inner.outage.0.lock() {
             ProbeResult::Available if self.is_cluster_member() => Ok(()),
             ProbeResult::LocalFault(fault) => Err(fault.clone()),
             _ => Err(self.not_founded_or(Fault::NoLeader)),

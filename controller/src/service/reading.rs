@@ -1,7 +1,7 @@
 //! Read consistency: linearizable by default, or stale (local state) on request.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -25,7 +25,7 @@ impl Service {
     /// # Errors
     /// As [`Service::call`].
     pub async fn read_stale(&self, request: &Request) -> Result<(u64, Reply), ServiceError> {
-        let caught_up = *self.inner.caught_up_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let caught_up = *self.inner.caught_up_at.lock();
         let is_fresh = caught_up.is_some_and(|at| at.elapsed() <= MAX_STALENESS);
         if !is_fresh && self.inner.node.leads_alone().is_none() {
             return Err(ServiceError::Fault(Fault::Behind));
@@ -135,7 +135,7 @@ impl Service {
                 Err(_) => return Err(ServiceError::Fault(Fault::NoLeader)),
                 Ok(Ok(index)) => {
                     self.wait_applied(index, deadline).await?;
-                    let mut at = self.inner.caught_up_at.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut at = self.inner.caught_up_at.lock();
                     *at = Some(Instant::now());
                     return Ok(());
                 }

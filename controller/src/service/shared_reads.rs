@@ -7,10 +7,11 @@
 //!
 //! A thousand concurrent reads cost two requests to the leader, and none gets a response that predates it.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared};
+use parking_lot::Mutex;
 
 type Round<T> = Shared<BoxFuture<'static, T>>;
 
@@ -28,7 +29,7 @@ impl<T: Clone + Send + Sync + 'static> SharedReads<T> {
 
     /// Joins the next round, creating it if necessary. Never returns a round that has already started.
     pub(super) fn join(&self, round: impl FnOnce() -> BoxFuture<'static, T>) -> Round<T> {
-        let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next = self.next.lock();
         if let Some(next) = &*next {
             return next.clone();
         }
@@ -36,7 +37,7 @@ impl<T: Clone + Send + Sync + 'static> SharedReads<T> {
         let next_round = async move {
             let _turn = turn.lock_owned().await;
             // From here on it is too late to join.
-            slot.lock().unwrap_or_else(PoisonError::into_inner).take();
+            slot.lock().take();
             round.await
         };
         next.insert(next_round.boxed().shared()).clone()

@@ -13,9 +13,10 @@
 //! the circumstances), and shared objects shown under a tenant's own name.
 
 use std::borrow::Cow;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rempart_api::json;
 use rempart_model::{Object, State, ViewContext, ViewOptions, view_context, view_in};
 use serde::de::Deserializer;
@@ -124,7 +125,7 @@ impl ViewCache {
         let mut set = None;
         if object.urn.tenant() == tenant && !object.urn.kind().info().catalogue {
             let own = &self.0[object.uid.as_u128() as usize % SETS];
-            let own = || own.lock().unwrap_or_else(PoisonError::into_inner);
+            let own = || own.lock();
             if let Some(text) = own().find(object, &context) {
                 return Ok(Json(text));
             }

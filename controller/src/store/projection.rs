@@ -23,9 +23,10 @@ mod queue;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -260,7 +261,7 @@ impl Projection {
     /// Aborts the projection without flushing. Callers blocked in [`Projection::push`] or waiting for a flush are woken immediately.
     pub fn abort(&self) {
         self.queue.end();
-        if let Some(task) = self.task.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(task) = self.task.lock().take() {
             task.abort();
         }
     }
@@ -271,7 +272,7 @@ impl Projection {
     /// If the queue could not be flushed completely.
     pub async fn stop(&self, time_limit: Duration) -> Result<(), StopError> {
         self.queue.close();
-        let task = self.task.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let task = self.task.lock().take();
         let Some(mut task) = task else { return Ok(()) };
         match timeout(time_limit, &mut task).await {
             Ok(Ok(outcome)) => outcome.map_err(StopError::Failed),
@@ -287,7 +288,7 @@ impl Projection {
 impl Drop for Projection {
     fn drop(&mut self) {
         self.queue.end();
-        if let Some(task) = self.task.get_mut().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(task) = self.task.get_mut().take() {
             task.abort();
         }
     }

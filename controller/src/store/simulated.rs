@@ -2,8 +2,9 @@
 //! `commit`. It has latency and outages, and its connection may break between COMMIT and the acknowledgement. Tests only.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use rempart_model::planted;
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -50,7 +51,7 @@ pub(crate) struct Connection<P> {
 
 impl MemoryDatabase {
     pub(crate) fn tables(&self) -> MutexGuard<'_, Tables> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// As [`Store::load`](super::Store::load).

@@ -1,10 +1,8 @@
 //! Reads that run concurrently with the writer.
 
-use std::{
-    ops::Range,
-    os::unix::fs::FileExt,
-    sync::{Arc, PoisonError, RwLock, RwLockReadGuard},
-};
+use std::{ops::Range, os::unix::fs::FileExt, sync::Arc};
+
+use parking_lot::RwLock;
 
 use crate::{
     Error,
@@ -29,23 +27,23 @@ impl WalReader {
 
     /// Returns the index of the first record, or `None` if the log is empty.
     pub fn first_index(&self) -> Option<u64> {
-        Some(self.index().live()).filter(|live| !live.is_empty()).map(|live| live.start)
+        Some(self.index.read().live()).filter(|live| !live.is_empty()).map(|live| live.start)
     }
 
     /// Returns the index of the last record, or `None` if the log is empty.
     pub fn last_index(&self) -> Option<u64> {
-        Some(self.index().live()).filter(|live| !live.is_empty()).map(|live| live.end - 1)
+        Some(self.index.read().live()).filter(|live| !live.is_empty()).map(|live| live.end - 1)
     }
 
     /// Returns the size on disk of the live records in `range`, in bytes.
     pub fn bytes(&self, range: Range<u64>) -> u64 {
-        self.index().bytes(range)
+        self.index.read().bytes(range)
     }
 
     /// Returns the first index of the longest run of live records that ends before `end` and fits in `bytes`, or `end` if not even
     /// one record fits.
     pub fn first_of_last(&self, bytes: u64, end: u64) -> u64 {
-        let index = self.index();
+        let index = self.index.read();
         let live = index.live();
         let end = end.min(live.end);
         let (mut low, mut high) = (live.start.min(end), end);
@@ -58,7 +56,7 @@ impl WalReader {
 
     /// Returns the segments' disk usage in bytes, including the space preallocated in the newest.
     pub fn disk_bytes(&self) -> u64 {
-        self.index().segments.iter().map(|segment| u64::from(segment.bytes)).sum()
+        self.index.read().segments.iter().map(|segment| u64::from(segment.bytes)).sum()
     }
 
     /// Reads the records in `range` with their indices, in order, without gaps.
@@ -70,17 +68,12 @@ impl WalReader {
     ///
     /// [`Error::Corrupt`] if a record no longer matches the bytes that were written, [`Error::Io`] if it cannot be read.
     pub fn read(&self, range: Range<u64>, max_bytes: usize) -> Result<Vec<(u64, Vec<u8>)>, Error> {
-        let spans = self.index().plan(range, max_bytes);
+        let spans = self.index.read().plan(range, max_bytes);
         let mut records = Vec::with_capacity(spans.iter().map(|span| span.entries.len()).sum());
         for span in &spans {
             read_span(span, &mut records)?;
         }
         Ok(records)
-    }
-
-    fn index(&self) -> RwLockReadGuard<'_, Index> {
-        // Poisoning is harmless: no change to the index can panic halfway.
-        self.index.read().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

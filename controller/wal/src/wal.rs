@@ -1,11 +1,8 @@
 //! The log's single writer.
 
-use std::{
-    collections::BTreeMap,
-    ops::Range,
-    path::Path,
-    sync::{Arc, PoisonError, RwLock, RwLockWriteGuard},
-};
+use std::{collections::BTreeMap, ops::Range, path::Path, sync::Arc};
+
+use parking_lot::RwLock;
 
 use crate::{
     Error, MAX_RECORD_BYTES, Options, WalReader,
@@ -98,7 +95,7 @@ impl Wal {
 
     /// Returns the required index of the next record. `None` if the log has never had a record, so that any index is allowed.
     pub fn next_index(&self) -> Option<u64> {
-        self.index().next().map(|next| next.max(self.start()))
+        self.index.read().next().map(|next| next.max(self.start()))
     }
 
     /// Returns the last purged index, whether or not a record with it ever existed; `None` if nothing was purged.
@@ -161,7 +158,7 @@ impl Wal {
         self.write(|wal| {
             if wal.manifest.data().is_none() {
                 wal.manifest.put(&wal.dir, ManifestData { start: index, newest: 0 })?;
-                wal.index_mut().start = Some(index);
+                wal.index.write().start = Some(index);
             }
             let mut buffered = Vec::with_capacity(payloads.len());
             for (index, payload) in (index..).zip(payloads) {
@@ -181,7 +178,7 @@ impl Wal {
     fn write_buffered(&mut self, buffered: &mut Vec<IndexEntry>) -> Result<(), Error> {
         if let Some(active) = self.active.as_mut().filter(|_| !buffered.is_empty()) {
             active.write()?;
-            let mut index = self.index_mut();
+            let mut index = self.index.write();
             buffered.drain(..).for_each(|entry| index.push(entry));
         }
         Ok(())
@@ -232,13 +229,13 @@ impl Wal {
             if wal.manifest.data().is_some_and(|facts| start <= facts.start) {
                 return Ok(());
             }
-            let past_end = wal.index().next().is_none_or(|next| next < start);
+            let past_end = wal.index.read().next().is_none_or(|next| next < start);
             let newest = if past_end { 0 } else { wal.manifest.data().map_or(0, |facts| facts.newest) };
             wal.manifest.put(&wal.dir, ManifestData { start, newest })?;
             if past_end {
                 wal.active = None;
             }
-            let obsolete = wal.index_mut().purge(start);
+            let obsolete = wal.index.write().purge(start);
             wal.remove(&obsolete)
         })
     }
@@ -303,12 +300,12 @@ impl Wal {
             crate::format::HEADER_BYTES,
             capacity,
         ));
-        let obsolete = self.index_mut().supersede(segment, capacity);
+        let obsolete = self.index.write().supersede(segment, capacity);
         if let Some(older) =
             older.filter(|older| !obsolete.iter().any(|removed| Arc::ptr_eq(removed, &older.segment)))
         {
             older.trim()?;
-            self.index_mut().trim(&older.segment, older.end);
+            self.index.write().trim(&older.segment, older.end);
         }
         self.remove(&obsolete)
     }
@@ -323,14 +320,6 @@ impl Wal {
     /// Returns the first index that has not been purged.
     fn start(&self) -> u64 {
         self.manifest.data().map_or(0, |facts| facts.start)
-    }
-
-    fn index(&self) -> std::sync::RwLockReadGuard<'_, Index> {
-        self.index.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn index_mut(&self) -> RwLockWriteGuard<'_, Index> {
-        self.index.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

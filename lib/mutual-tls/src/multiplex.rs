@@ -15,7 +15,7 @@ mod server;
 mod tests;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -23,6 +23,7 @@ use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, stream};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
+use parking_lot::Mutex;
 use rempart_proto::trunk::v1::trunk_client::TrunkClient;
 use rempart_proto::trunk::v1::{Answer, Call};
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -83,9 +84,9 @@ impl MuxChannel {
 
     /// Registers `caller` on the current stream, or on a new one if that has ended. Returns the stream and the call number.
     fn register(&self, caller: oneshot::Sender<Result<Answer, Status>>) -> (Arc<MuxStream>, u64) {
-        let mut newest = self.0.stream.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut newest = self.0.stream.lock();
         if let Some(stream) = &*newest {
-            let mut waiting = lock(&stream.waiting);
+            let mut waiting = stream.waiting.lock();
             if !waiting.ended {
                 return (stream.clone(), waiting.add(caller));
             }
@@ -118,7 +119,7 @@ struct FailOnDrop(Arc<Mutex<PendingCalls>>);
 
 impl FailOnDrop {
     fn fail_all(&self, why: &Status) {
-        for (_, caller) in lock(&self.0).end() {
+        for (_, caller) in self.0.lock().end() {
             let _ = caller.send(Err(why.clone()));
         }
     }
@@ -139,14 +140,14 @@ async fn dispatch_responses(
     // Skip calls that were cancelled while queued on a slow connection, so that they do not delay others.
     let waiters = waiting.clone();
     let calls = UnboundedReceiverStream::new(calls).filter(move |call| {
-        std::future::ready(call.path.is_empty() || lock(&waiters).by_number.contains_key(&call.number))
+        std::future::ready(call.path.is_empty() || waiters.lock().by_number.contains_key(&call.number))
     });
     let mut client = TrunkClient::new(channel)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let mut answers = client.carry(calls).await?.into_inner();
     while let Some(answer) = answers.message().await? {
-        let caller = lock(waiting).by_number.remove(&answer.number);
+        let caller = waiting.lock().by_number.remove(&answer.number);
         if let Some(caller) = caller {
             // The caller may have just cancelled.
             let _ = caller.send(Ok(answer));
@@ -168,10 +169,6 @@ impl PendingCalls {
     }
 }
 
-fn lock(waiting: &Mutex<PendingCalls>) -> MutexGuard<'_, PendingCalls> {
-    waiting.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Returns the error for a broken stream. The server may or may not have received the call.
 fn broken() -> Status {
     Status::unavailable("the peer closed the connection before responding")
@@ -185,7 +182,7 @@ struct InFlight {
 
 impl Drop for InFlight {
     fn drop(&mut self) {
-        if lock(&self.stream.waiting).by_number.remove(&self.number).is_some() {
+        if self.stream.waiting.lock().by_number.remove(&self.number).is_some() {
             let _ = self.stream.calls.send(Call { number: self.number, ..Call::default() });
         }
     }

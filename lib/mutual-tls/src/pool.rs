@@ -7,12 +7,13 @@ use std::collections::HashMap;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -117,7 +118,7 @@ impl Pool {
     fn pooled_channel(&self, expect: ExpectedPeer, address: &str, lane: Lane) -> io::Result<PooledChannel> {
         let key = (expect, address.to_owned(), lane);
         let generation = self.0.credentials.generation();
-        let mut lines = self.lines();
+        let mut lines = self.0.channels.lock();
         if let Some(line) = lines.get(&key).filter(|line| line.generation == generation) {
             return Ok(line.clone());
         }
@@ -136,7 +137,7 @@ impl Pool {
     pub async fn connected(&self, expect: ExpectedPeer, address: &str, lane: Lane) -> io::Result<Channel> {
         let key = (expect, address.to_owned(), lane);
         let generation = self.0.credentials.generation();
-        let known = self.lines().get(&key).cloned();
+        let known = self.0.channels.lock().get(&key).cloned();
         if let Some(line) = known
             && line.generation == generation
             && line.established.load(Ordering::Acquire) > 0
@@ -147,12 +148,8 @@ impl Pool {
         let established = connector.established.clone();
         let channel = endpoint.connect_with_connector(connector).await;
         let channel = channel.map_err(|error| io::Error::other(with_causes(&error)))?;
-        self.lines().insert(key, PooledChannel::new(generation, channel.clone(), established));
+        self.0.channels.lock().insert(key, PooledChannel::new(generation, channel.clone(), established));
         Ok(channel)
-    }
-
-    fn lines(&self) -> MutexGuard<'_, HashMap<(ExpectedPeer, String, Lane), PooledChannel>> {
-        self.0.channels.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn endpoint(&self, expect: ExpectedPeer, address: &str) -> io::Result<(Endpoint, Connector)> {

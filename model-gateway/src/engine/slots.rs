@@ -3,8 +3,7 @@
 //! Requests queue here and not in the engine, so the gateway knows which slot to ask for the count of a cancelled request, and whose
 //! prompt a slot has cached.
 
-use std::sync::{Mutex, PoisonError};
-
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 pub(super) struct Slots {
@@ -39,7 +38,7 @@ impl Slots {
 
     pub(super) async fn reserve(&self, key_name: &str) -> Slot<'_> {
         let turn = self.queue.acquire().await.expect("the queue is never closed");
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.idle.lock();
         let own = idle.iter().rposition(|(_, cached)| cached.as_deref() == Some(key_name));
         let (id, _) = idle.remove(own.unwrap_or(0));
         Slot { id, has_own_cache: own.is_some(), key_name: key_name.to_owned(), slots: self, _turn: turn }
@@ -49,6 +48,6 @@ impl Slots {
 impl Drop for Slot<'_> {
     fn drop(&mut self) {
         let cached = self.has_own_cache.then(|| self.key_name.clone());
-        self.slots.idle.lock().unwrap_or_else(PoisonError::into_inner).push((self.id, cached));
+        self.slots.idle.lock().push((self.id, cached));
     }
 }

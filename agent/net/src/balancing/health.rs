@@ -7,9 +7,10 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::{fs, io};
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
@@ -37,14 +38,14 @@ struct ResultBoard {
 
 impl ResultBoard {
     fn record(&self, network: Uuid, target: CheckKey, health: Health) {
-        let old = lock(&self.results).get_mut(&network).map(|results| results.insert(target, health));
+        let old = self.results.lock().get_mut(&network).map(|results| results.insert(target, health));
         if old.is_some_and(|old| old != Some(health)) {
             self.announce(network);
         }
     }
 
     fn announce(&self, network: Uuid) {
-        lock(&self.changed).insert(network);
+        self.changed.lock().insert(network);
         self.notify.notify_one();
     }
 }
@@ -61,7 +62,7 @@ impl HealthMonitor {
             return HealthResults::new();
         }
         let saved = || parse_saved(&fs::read(self.file(network.uid)).ok()?);
-        let mut all = lock(&self.board.results);
+        let mut all = self.board.results.lock();
         let results = all.entry(network.uid).or_insert_with(|| saved().unwrap_or_default());
         // A check whose settings have changed keeps its result until it has a new one, so a dead member stays out of service.
         let ended = results.iter().filter(|(key, _)| !targets.contains_key(key));
@@ -92,7 +93,7 @@ impl HealthMonitor {
         if targets.is_empty() {
             return self.forget(uid);
         }
-        let mut probers = lock(&self.probers);
+        let mut probers = self.probers.lock();
         let prober = match probers.entry(uid) {
             Entry::Occupied(prober) => prober.into_mut(),
             Entry::Vacant(slot) => {
@@ -106,8 +107,8 @@ impl HealthMonitor {
 
     /// Ends the checks of a network, and deletes their results.
     pub(crate) fn forget(&self, network: Uuid) -> Result<(), Error> {
-        lock(&self.probers).remove(&network);
-        lock(&self.board.results).remove(&network);
+        self.probers.lock().remove(&network);
+        self.board.results.lock().remove(&network);
         self.save(network, &HealthResults::new())
     }
 
@@ -120,7 +121,7 @@ impl HealthMonitor {
     /// Waits until results have changed, and returns their networks.
     pub(crate) async fn changed(&self) -> BTreeSet<Uuid> {
         self.board.notify.notified().await;
-        std::mem::take(&mut lock(&self.board.changed))
+        std::mem::take(&mut self.board.changed.lock())
     }
 
     fn file(&self, network: Uuid) -> PathBuf {
@@ -150,8 +151,4 @@ fn targets(network: &Network) -> CheckTargets {
         }
     }
     targets
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

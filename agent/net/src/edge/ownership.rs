@@ -9,7 +9,6 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
 use super::Edge;
@@ -84,7 +83,7 @@ impl Edge {
 
     pub(crate) fn disconnect(&self) -> Result<(), Error> {
         // Waits for a concurrent `Edge::ensure`, and keeps later ones from bringing the interface up.
-        let mut created = self.created.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut created = self.created.lock();
         *created = true;
         self.disconnected.store(true, Ordering::Release);
         self.on_provider("take the provider interface down", |netlink, link| {
@@ -93,7 +92,7 @@ impl Edge {
     }
 
     pub(crate) fn reconnect(&self) -> bool {
-        let mut created = self.created.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut created = self.created.lock();
         let was_disconnected = self.disconnected.swap(false, Ordering::AcqRel);
         *created &= !was_disconnected;
         was_disconnected

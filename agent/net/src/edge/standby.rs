@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV6};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::net::{RecvFlags, SendFlags, recv, sendto};
 use socket2::{Domain, Protocol, Socket, Type};
 
@@ -45,19 +46,19 @@ struct Watched {
 impl Standby {
     /// Stops watching the addresses of a network.
     pub(super) fn forget(&self, vni: u32) {
-        lock(&self.0).by_vni.remove(&vni);
+        self.0.lock().by_vni.remove(&vni);
     }
 
     /// Stops watching these addresses, in whichever network they are.
     pub(super) fn withdraw(&self, addresses: &BTreeSet<IpAddr>) {
-        lock(&self.0).by_vni.retain(|_, own| {
+        self.0.lock().by_vni.retain(|_, own| {
             own.retain(|address| !addresses.contains(address));
             !own.is_empty()
         });
     }
 
     pub(super) fn addresses(&self) -> BTreeSet<IpAddr> {
-        lock(&self.0).by_vni.values().flatten().copied().collect()
+        self.0.lock().by_vni.values().flatten().copied().collect()
     }
 }
 
@@ -68,7 +69,7 @@ impl Edge {
             self.standby.forget(vni);
             return Ok(());
         }
-        let mut watched = lock(&self.standby.0);
+        let mut watched = self.standby.0.lock();
         watched.by_vni.insert(vni, addresses);
         if !watched.is_running {
             let watcher = Watcher::open(provider, &self.provider.own_addresses())?;
@@ -126,7 +127,7 @@ impl Watcher {
     fn run(mut self, shared: &Weak<Mutex<Watched>>) {
         while let Some(shared) = shared.upgrade() {
             // The lock keeps a network's update from overtaking a takeover of one of its addresses.
-            let mut watched = lock(&shared);
+            let mut watched = shared.lock();
             watched.is_running = !watched.by_vni.is_empty();
             if !watched.is_running {
                 return;
@@ -238,8 +239,4 @@ impl Watcher {
         }
         Ok(())
     }
-}
-
-fn lock(watched: &Mutex<Watched>) -> MutexGuard<'_, Watched> {
-    watched.lock().unwrap_or_else(PoisonError::into_inner)
 }

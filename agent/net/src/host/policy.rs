@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 /// The controllers' instructions for the external traffic of all guests.
@@ -23,10 +24,10 @@ pub(crate) struct SharedPolicy(Arc<Mutex<Arc<HostPolicy>>>);
 
 impl SharedPolicy {
     pub(crate) fn get(&self) -> Arc<HostPolicy> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 
     pub(crate) fn set(&self, policy: HostPolicy) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(policy);
+        *self.0.lock() = Arc::new(policy);
     }
 }

@@ -69,7 +69,7 @@ async fn slow_viewer_blocks_neither_guest_nor_other_viewers() {
     tokio::time::timeout(Duration::from_secs(60), qemu.write_all(&vec![b'x'; flood])).await.unwrap().unwrap();
     qemu.write_all(b"the end").await.unwrap();
     expect_output(&mut awake, "the end").await;
-    let ring = asleep.port.output.ring().read(0, usize::MAX);
+    let ring = asleep.port.output.ring.lock().read(0, usize::MAX);
     assert_eq!(ring.bytes.len(), RING_BYTES, "no more is kept");
     let first = String::from_utf8(asleep.next().await.unwrap()).unwrap();
     assert_eq!(first, format!("\r\n[{} bytes of output skipped]\r\n", ring.missed));

@@ -17,7 +17,13 @@ pub(super) struct SimulatedVolume<'a> {
 
 impl SimulatedVolume<'_> {
     fn change(&self, change: impl FnOnce(&mut VolumeMetadata)) -> Result<(), DiskError> {
-        self.disks.lock().volumes.get_mut(&self.uid).map(change).ok_or_else(|| self.disks.missing(self.uid))
+        self.disks
+            .state
+            .lock()
+            .volumes
+            .get_mut(&self.uid)
+            .map(change)
+            .ok_or_else(|| self.disks.missing(self.uid))
     }
 }
 
@@ -27,11 +33,11 @@ impl VolumeDriver for SimulatedVolume<'_> {
     }
 
     fn observe(&self) -> Result<Option<VolumeMetadata>, DiskError> {
-        Ok(self.disks.lock().volumes.get(&self.uid).cloned())
+        Ok(self.disks.state.lock().volumes.get(&self.uid).cloned())
     }
 
     fn create(&self, size_bytes: u64, content: VolumeContent<'_>) -> Result<(), DiskError> {
-        let volumes = &mut self.disks.lock().volumes;
+        let volumes = &mut self.disks.state.lock().volumes;
         if volumes.contains_key(&self.uid) {
             return Err(DiskError::VolumeExists(self.uid.to_string()));
         }
@@ -54,7 +60,7 @@ impl VolumeDriver for SimulatedVolume<'_> {
     }
 
     fn delete(&self) -> Result<(), DiskError> {
-        self.disks.lock().volumes.remove(&self.uid);
+        self.disks.state.lock().volumes.remove(&self.uid);
         Ok(())
     }
 

@@ -40,7 +40,7 @@ fn hold(ledger: SharedLedger) -> std::sync::mpsc::Sender<()> {
 
 async fn wait_until(workers: &WorkerPool, is_so: impl Fn(&WorkQueue) -> bool) {
     let waits = async {
-        while !is_so(&workers.0.lock()) {
+        while !is_so(&workers.0.work.lock()) {
             tokio::task::yield_now().await;
         }
     };
@@ -55,7 +55,7 @@ async fn pool_grows_for_slow_steps_up_to_its_limit() {
     let held = hold(agent.ledger.clone());
     (0..10).for_each(|number| workers.submit(recording(number)));
     wait_until(&workers, |work| work.waiting.len() == 10 - MOST && !work.is_watched).await;
-    assert_eq!(workers.0.lock().at_work, MOST);
+    assert_eq!(workers.0.work.lock().at_work, MOST);
     drop(held);
     for _ in 0..10 {
         let SequenceOutcome { outcomes, .. } = ended.recv().await.unwrap();

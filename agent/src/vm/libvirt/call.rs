@@ -4,9 +4,11 @@
 //! workers is stuck (on dead storage, for example). So each call runs on its own thread, which the caller abandons on timeout. The
 //! number of threads is bounded, and when all are stuck, further calls fail.
 
-use std::sync::{Arc, Condvar, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex};
 
 #[cfg(test)]
 mod tests;
@@ -96,13 +98,9 @@ impl CallPermits {
 
 impl FreePermits {
     fn take(self: &Arc<Self>, deadline: Instant) -> Option<CallPermit> {
-        let count = self.count.lock().unwrap_or_else(PoisonError::into_inner);
-        let timeout = deadline.saturating_duration_since(Instant::now());
-        let (mut count, waited) = self
-            .one_more
-            .wait_timeout_while(count, timeout, |count| *count == 0)
-            .unwrap_or_else(PoisonError::into_inner);
-        if waited.timed_out() && *count == 0 {
+        let mut count = self.count.lock();
+        self.one_more.wait_while_until(&mut count, |count| *count == 0, deadline);
+        if *count == 0 {
             return None;
         }
         *count -= 1;
@@ -115,7 +113,7 @@ struct CallPermit(Arc<FreePermits>);
 
 impl Drop for CallPermit {
     fn drop(&mut self) {
-        *self.0.count.lock().unwrap_or_else(PoisonError::into_inner) += 1;
+        *self.0.count.lock() += 1;
         self.0.one_more.notify_one();
     }
 }

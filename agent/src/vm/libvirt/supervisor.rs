@@ -6,8 +6,9 @@
 use super::events::EventListener;
 use super::link::LibvirtLink;
 use crate::vm::{ChangeNotifier, ChangedDomains};
+use parking_lot::{Condvar, Mutex};
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -62,8 +63,7 @@ impl LinkSupervisor {
     /// Waits until there was a first attempt, but not for long.
     pub(super) fn await_first_attempt(&self) {
         let unknown = |state: &mut State| state.link.is_none() && state.error.is_none();
-        let state = self.shared.lock();
-        drop(self.shared.changed.wait_timeout_while(state, FIRST_ATTEMPT_TIMEOUT, unknown));
+        self.shared.changed.wait_while_for(&mut self.shared.state.lock(), unknown, FIRST_ATTEMPT_TIMEOUT);
     }
 
     /// Returns libvirt's URI.
@@ -73,7 +73,7 @@ impl LinkSupervisor {
 
     /// Returns the link, or the reason why there is none.
     pub(super) fn link(&self) -> Result<Arc<LibvirtLink>, String> {
-        let state = self.shared.lock();
+        let state = self.shared.state.lock();
         match (&state.link, &state.error) {
             (_, Some(error)) => Err(error.clone()),
             (Some(link), None) => Ok(Arc::clone(link)),
@@ -99,18 +99,14 @@ impl LinkSupervisor {
 
 impl Drop for LinkSupervisor {
     fn drop(&mut self) {
-        self.shared.lock().ended = true;
+        self.shared.state.lock().ended = true;
         self.shared.changed.notify_all();
     }
 }
 
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn lose(&self, epoch: u64, reason: &str) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let current = state.link.as_ref().is_some_and(|link| link.epoch() == epoch);
         if !current || state.error.is_some() {
             return;
@@ -135,7 +131,7 @@ impl Shared {
                 }
                 Err(error) => {
                     tracing::debug!(uri = self.uri, error = error.message(), "libvirt cannot be reached");
-                    self.lock().error = Some(error.message().to_owned());
+                    self.state.lock().error = Some(error.message().to_owned());
                     self.changed.notify_all();
                 }
             }
@@ -148,7 +144,7 @@ impl Shared {
 
     /// Publishes the link, and blocks until it is lost or the supervisor is dropped.
     fn hold(&self, link: Arc<LibvirtLink>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.link = Some(Arc::clone(&link));
         state.error = None;
         drop(state);
@@ -159,7 +155,8 @@ impl Shared {
             self.lose(link.epoch(), "it closed the connection");
         }
         let in_use = |state: &mut State| state.error.is_none() && !state.ended;
-        let mut state = self.changed.wait_while(self.lock(), in_use).unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
+        self.changed.wait_while(&mut state, in_use);
         let held = state.link.take();
         drop(state);
         // Outside of the lock: ending a link may take a moment.
@@ -168,9 +165,9 @@ impl Shared {
 
     /// Waits before the next attempt. Returns true if the supervisor was dropped.
     fn pause(&self, pause: Duration) -> bool {
-        let wanted = |state: &mut State| !state.ended;
-        let waited = self.changed.wait_timeout_while(self.lock(), pause, wanted);
-        waited.unwrap_or_else(PoisonError::into_inner).0.ended
+        let mut state = self.state.lock();
+        self.changed.wait_while_for(&mut state, |state| !state.ended, pause);
+        state.ended
     }
 }
 

@@ -1,9 +1,9 @@
 //! The pending plans of one assistant. Each is single-use.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use rempart_api::Urn;
 use rempart_api::workflow::{self, Mode, Workflow};
 use rempart_mcp::plan::{CarryOutArgs, PLAN_TTL, Plan, PlanArgs, Step};
@@ -40,14 +40,14 @@ impl Plans {
             description += &warnings(&caveats);
         }
         let id = uuid::Uuid::new_v4().simple().to_string();
-        let mut plans = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut plans = self.0.lock();
         plans.retain(|_, (created_at, _)| created_at.elapsed() < PLAN_TTL);
         plans.insert(id.clone(), (Instant::now(), plan));
         Ok(Plan::proposal_text(&description, &id))
     }
 
     pub(super) async fn execute(&self, session: &Session<'_>, chosen: &CarryOutArgs) -> Result<String> {
-        let plan = self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&chosen.id);
+        let plan = self.0.lock().remove(&chosen.id);
         let (_, plan) = plan.filter(|(created_at, _)| created_at.elapsed() < PLAN_TTL).ok_or_else(|| {
             Failure::usage("plan not found: a plan can be used once, within 15 minutes")
                 .next("Create a new plan")

@@ -3,7 +3,8 @@
 //! Invariant: a slot is released when its upload ends, however it ends.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 /// Maximum concurrent uploads per replica.
 const MAX_UPLOADS: usize = 16;
@@ -26,7 +27,7 @@ pub(super) struct UploadSlots(Mutex<BTreeMap<String, usize>>);
 impl UploadSlots {
     /// Acquires a slot for `tenant`.
     pub(super) fn acquire(&self, tenant: &str) -> Result<UploadSlot<'_>, SlotError> {
-        let mut counts = self.counts();
+        let mut counts = self.0.lock();
         let all: usize = counts.values().sum();
         let own = counts.get(tenant).copied().unwrap_or_default();
         if own >= MAX_PER_TENANT {
@@ -37,10 +38,6 @@ impl UploadSlots {
         }
         counts.insert(tenant.to_owned(), own + 1);
         Ok(UploadSlot { slots: self, tenant: tenant.to_owned() })
-    }
-
-    fn counts(&self) -> MutexGuard<'_, BTreeMap<String, usize>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -53,7 +50,7 @@ pub(super) struct UploadSlot<'a> {
 
 impl Drop for UploadSlot<'_> {
     fn drop(&mut self) {
-        let mut counts = self.slots.counts();
+        let mut counts = self.slots.0.lock();
         if let Some(own) = counts.get_mut(&self.tenant) {
             *own -= 1;
             if *own == 0 {
@@ -82,6 +79,6 @@ mod tests {
         assert_eq!(turns.acquire("a").err(), Some(SlotError::TenantLimit), "it hears of its own first");
         drop(others);
         drop(own);
-        assert!(turns.counts().is_empty(), "who has none is not remembered");
+        assert!(turns.0.lock().is_empty(), "who has none is not remembered");
     }
 }

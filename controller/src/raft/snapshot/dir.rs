@@ -6,12 +6,13 @@ use std::{
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rempart_model::planted;
 use uuid::Uuid;
 
@@ -203,7 +204,7 @@ impl SnapshotDir {
 
     /// Returns the newest snapshot.
     pub(crate) fn current(&self) -> Option<SnapshotFile> {
-        self.lock().clone()
+        self.current.lock().clone()
     }
 
     /// Writes a snapshot of `frozen`, the state at `position`, and makes it current. Resolves only once the log up to `position` is
@@ -242,7 +243,7 @@ impl SnapshotDir {
 
     /// Makes `snapshot` the current one, unless a newer one is.
     pub(crate) fn adopt(&self, snapshot: &SnapshotFile) -> io::Result<SnapshotFile> {
-        let mut current = self.lock();
+        let mut current = self.current.lock();
         let index = snapshot.position().index();
         let name = format!("{index:020}-{}{COMPLETE}", snapshot.id());
         let path = self.path.join(name);
@@ -318,9 +319,5 @@ impl SnapshotDir {
             Ok(SnapshotFile { path, ..snapshot })
         })();
         verified.inspect_err(|_| drop(fs::remove_file(&part)))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<SnapshotFile>> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

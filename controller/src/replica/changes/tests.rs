@@ -68,7 +68,7 @@ fn host_change_notifies_only_its_watchers() {
     changes.publish();
     assert!(second.changed().now_or_never().is_some(), "the end of the first is not that of the second");
     drop(second);
-    assert!(changes.watched().is_empty(), "ended subscriptions are removed");
+    assert!(changes.watched.lock().is_empty(), "ended subscriptions are removed");
 }
 
 #[test]

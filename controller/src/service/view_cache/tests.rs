@@ -83,7 +83,7 @@ impl Reader {
     }
 
     fn cached_count(&self) -> usize {
-        self.views.0.iter().map(|set| set.lock().unwrap().0.iter().flatten().count()).sum()
+        self.views.0.iter().map(|set| set.lock().0.iter().flatten().count()).sum()
     }
 }
 

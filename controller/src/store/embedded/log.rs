@@ -5,8 +5,10 @@
 
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 const TAIL_LINES: usize = 30;
 /// Maximum line length; longer lines are split.
@@ -35,7 +37,7 @@ impl Log {
     /// Returns the last lines, after waiting briefly for those still in the pipe.
     pub(super) fn tail(&self) -> String {
         let _ = self.end.recv_timeout(Duration::from_millis(500));
-        let lines = lock(&self.tail);
+        let lines = self.tail.lock();
         if lines.is_empty() { "(no output)".to_owned() } else { Vec::from_iter(lines.clone()).join("\n") }
     }
 }
@@ -50,7 +52,7 @@ fn forward(mut stderr: impl BufRead, tail: &Mutex<VecDeque<String>>) {
         }
         let text = String::from_utf8_lossy(&line).trim_end().to_owned();
         forward_line(&text);
-        let mut tail = lock(tail);
+        let mut tail = tail.lock();
         if tail.len() == TAIL_LINES {
             tail.pop_front();
         }
@@ -66,10 +68,6 @@ fn forward_line(line: &str) {
         Some("ERROR" | "WARNING") => tracing::info!(target: "postgres", "{line}"),
         _ => tracing::debug!(target: "postgres", "{line}"),
     }
-}
-
-fn lock(tail: &Mutex<VecDeque<String>>) -> MutexGuard<'_, VecDeque<String>> {
-    tail.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -15,9 +15,10 @@
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::process::{Child, ExitStatus};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Condvar, Mutex};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use tokio::sync::{oneshot, watch};
 
@@ -51,7 +52,7 @@ struct ControlState {
 impl Control {
     /// Requests a graceful shutdown ("fast" in Postgres's terms), which ends the sessions and writes a checkpoint.
     pub(super) fn stop(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.stopping = true;
         state.signal(Signal::INT);
         self.changed.notify_all();
@@ -59,27 +60,24 @@ impl Control {
 
     /// Requests an immediate shutdown: no commit is lost, but the next start has to recover.
     pub(super) fn stop_at_once(&self) {
-        self.lock().signal(Signal::QUIT);
+        self.state.lock().signal(Signal::QUIT);
     }
 
     /// Waits for the supervisor to exit. Returns false on timeout.
     pub(super) fn wait_ended(&self, timeout: Duration) -> bool {
-        let waiting = self.changed.wait_timeout_while(self.lock(), timeout, |state| !state.ended);
-        waiting.unwrap_or_else(PoisonError::into_inner).0.ended
+        let mut state = self.state.lock();
+        self.changed.wait_while_for(&mut state, |state| !state.ended, timeout);
+        state.ended
     }
 
     fn is_stopping(&self) -> bool {
-        self.lock().stopping
+        self.state.lock().stopping
     }
 
     /// Sleeps for `length`, or until a stop is requested.
     fn pause(&self, length: Duration) {
         // The caller checks whether a stop ended the wait.
-        let _ = self.changed.wait_timeout_while(self.lock(), length, |state| !state.stopping);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ControlState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.changed.wait_while_for(&mut self.state.lock(), |state| !state.stopping, length);
     }
 }
 
@@ -104,7 +102,7 @@ struct ExitGuard(Arc<Control>);
 
 impl Drop for ExitGuard {
     fn drop(&mut self) {
-        let mut state = self.0.lock();
+        let mut state = self.0.state.lock();
         state.ended = true;
         state.server = None;
         self.0.changed.notify_all();
@@ -205,7 +203,7 @@ impl Supervisor {
 
     /// Starts the process unless a stop was requested. Holds the lock throughout, so that a stop cannot race with the launch.
     fn launch(&self, home: &PostgresHome, binaries: &Binaries) -> Result<Option<Child>, EmbeddedError> {
-        let mut state = self.control.lock();
+        let mut state = self.control.state.lock();
         if state.stopping {
             return Ok(None);
         }
@@ -251,10 +249,10 @@ impl Supervisor {
     /// Ensures that the process has exited and been reaped, on every path.
     fn reap(&self, child: &mut Child) {
         if let Ok(None) = child.try_wait() {
-            self.control.lock().signal(Signal::QUIT);
+            self.control.state.lock().signal(Signal::QUIT);
             let _ = child.wait();
         }
-        self.control.lock().server = None;
+        self.control.state.lock().server = None;
     }
 }
 

@@ -3,8 +3,8 @@
 //! One side may block and the other must not: pushers wait on a condition variable, the writer on a notification.
 
 use std::collections::VecDeque;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
@@ -61,12 +61,10 @@ impl Queue {
     }
 
     pub(super) fn push(&self, batch: Batch) -> Result<(), PushError> {
-        let mut state = self
-            .space_freed
-            .wait_while(self.lock(), |state| {
-                state.phase == Phase::Open && state.bytes >= self.limits.full_bytes
-            })
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
+        self.space_freed.wait_while(&mut state, |state| {
+            state.phase == Phase::Open && state.bytes >= self.limits.full_bytes
+        });
         if state.phase != Phase::Open {
             return Err(PushError::Ended);
         }
@@ -95,7 +93,7 @@ impl Queue {
     pub(super) async fn next(&self) -> Option<Batch> {
         loop {
             let due = {
-                let mut state = self.lock();
+                let mut state = self.state.lock();
                 if state.phase == Phase::Ended {
                     return None;
                 }
@@ -116,13 +114,13 @@ impl Queue {
 
     /// Resolves when the queue is closed. Cancel-safe; must not be awaited concurrently with [`Queue::next`].
     pub(super) async fn closed(&self) {
-        while self.lock().phase == Phase::Open {
+        while self.state.lock().phase == Phase::Open {
             self.work.notified().await;
         }
     }
 
     pub(super) fn written(&self, bytes: usize) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.bytes -= bytes;
         self.publish_pressure(&state);
         self.space_freed.notify_all();
@@ -130,7 +128,7 @@ impl Queue {
 
     /// Rejects further pushes.
     pub(super) fn close(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.phase == Phase::Open {
             state.phase = Phase::Closed;
         }
@@ -140,13 +138,13 @@ impl Queue {
 
     /// Rejects further pushes and stops all writes.
     pub(super) fn end(&self) {
-        self.lock().phase = Phase::Ended;
+        self.state.lock().phase = Phase::Ended;
         self.space_freed.notify_all();
         self.work.notify_one();
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.lock().bytes
+        self.state.lock().bytes
     }
 
     pub(super) fn pressure(&self) -> watch::Receiver<Pressure> {
@@ -160,11 +158,6 @@ impl Queue {
             _ => Pressure::Low,
         };
         self.pressure.send_if_modified(|pressure| std::mem::replace(pressure, now) != now);
-    }
-
-    /// Locks the state, ignoring poisoning: no holder of the lock can panic halfway through a change.
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

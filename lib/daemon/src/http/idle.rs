@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use hyper::service::Service;
 use hyper::{Request, Response};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// The idle connections of a listener.
@@ -26,13 +27,9 @@ struct IdleQueue {
 }
 
 impl IdleConnections {
-    fn queue(&self) -> MutexGuard<'_, IdleQueue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Signals the longest idle connection to close. Returns false if none is idle.
     pub(super) fn evict_oldest(&self) -> bool {
-        let longest = self.queue().waiting.pop_first();
+        let longest = self.0.lock().waiting.pop_first();
         longest.is_some_and(|(_, notify)| {
             notify.notify_one();
             true
@@ -62,24 +59,20 @@ impl Registration {
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.ticket().is_some()
-    }
-
-    fn ticket(&self) -> MutexGuard<'_, Option<u64>> {
-        self.position.lock().unwrap_or_else(PoisonError::into_inner)
+        self.position.lock().is_some()
     }
 
     fn mark_idle(&self) {
-        let mut turns = self.idle.queue();
+        let mut turns = self.idle.0.lock();
         let number = turns.next;
         turns.next += 1;
         turns.waiting.insert(number, self.notify.clone());
-        *self.ticket() = Some(number);
+        *self.position.lock() = Some(number);
     }
 
     fn mark_busy(&self) {
-        let mut turns = self.idle.queue();
-        if let Some(number) = self.ticket().take() {
+        let mut turns = self.idle.0.lock();
+        if let Some(number) = self.position.lock().take() {
             turns.waiting.remove(&number);
         }
     }
