@@ -201,11 +201,14 @@ impl Networks {
         }
     }
 
+    fn counters<T>(&self, read: impl Fn(&Network) -> Option<BTreeMap<Uuid, T>>) -> BTreeMap<Uuid, T> {
+        let networks = self.ledger.lock().snapshot().networks;
+        networks.values().flatten().filter_map(|network| read(network)).flatten().collect()
+    }
+
     /// Returns the traffic counters per NIC. Blocks.
     pub fn traffic(&self) -> BTreeMap<Uuid, Traffic> {
-        let networks = self.ledger.lock().snapshot().networks;
-        let traffic = networks.values().flatten().filter_map(|network| self.plane.traffic(network).ok());
-        traffic.flatten().collect()
+        self.counters(|network| self.plane.traffic(network).ok())
     }
 
     /// Returns the bytes that the provider interface has received and sent. Blocks.
@@ -215,13 +218,7 @@ impl Networks {
 
     /// Returns the counters of this host's NAT gateways. Blocks.
     pub fn nat_traffic(&self) -> BTreeMap<Uuid, NatTraffic> {
-        let networks = self.ledger.lock().snapshot().networks;
-        networks
-            .values()
-            .flatten()
-            .filter_map(|network| self.plane.nat_traffic(network).ok())
-            .flatten()
-            .collect()
+        self.counters(|network| self.plane.nat_traffic(network).ok())
     }
 
     /// Returns the usage of this host's conntrack tables. Blocks.

@@ -195,7 +195,7 @@ pub enum Action {
     MarkFirstBoot {
         /// The guest.
         instance: Uuid,
-        /// Its new boot volume.
+        /// The instance's new boot volume.
         volume: Uuid,
     },
     /// Defines a guest's domain in the hypervisor.

@@ -12,7 +12,7 @@ mod standby;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,7 +28,7 @@ use crate::kernel::links::{self, Link, LinkSettings, with_links};
 use crate::kernel::namespace::{Namespace, in_namespace, sysctl};
 use crate::kernel::netlink::Netlink;
 use crate::kernel::nft::InstalledRulesets;
-use crate::kernel::tables::{ForwardingTables, NextHop};
+use crate::kernel::tables::{DEFAULT_ROUTES, ForwardingTables, NextHop};
 use crate::network::mac::{Mac, VethEnd};
 use crate::network::reserved::{WAN, transit};
 use crate::network::{FrontRole, Network};
@@ -256,13 +256,8 @@ impl Edge {
         links::configure(netlink, link, LinkSettings { up: true, ..link.settings })?;
         let mut tables = ForwardingTables::default();
         tables.addresses.extend(self.provider.addresses.iter().map(|address| (link.index, *address)));
-        let routes = self.provider.gateways.iter().filter_map(|gateway| {
-            let unspecified = if gateway.is_ipv4() {
-                IpAddr::V4(Ipv4Addr::UNSPECIFIED)
-            } else {
-                Ipv6Addr::UNSPECIFIED.into()
-            };
-            Some((IpNet::new(unspecified, 0).ok()?, NextHop::Router(link.index, *gateway)))
+        let routes = self.provider.gateways.iter().map(|gateway| {
+            (DEFAULT_ROUTES[usize::from(gateway.is_ipv6())], NextHop::Router(link.index, *gateway))
         });
         tables.routes.extend(routes);
         tables.write(&ForwardingTables::read(netlink)?.only(link.index), netlink)

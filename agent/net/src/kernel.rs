@@ -7,6 +7,7 @@ pub(crate) mod marks;
 pub(crate) mod namespace;
 pub(crate) mod netlink;
 pub(crate) mod nft;
+pub(crate) mod notes;
 pub(crate) mod rates;
 pub(crate) mod ruleset;
 pub(crate) mod tables;

@@ -38,7 +38,7 @@ pub(super) enum FileRole {
 pub(super) struct FileHead {
     pub(super) role: FileRole,
     pub(super) size_bytes: u64,
-    /// Its size without holes.
+    /// The file's allocated size.
     pub(super) allocated_bytes: u64,
 }
 

@@ -27,13 +27,7 @@ impl Networks {
 
     /// Returns the counters per load balancer. Blocks.
     pub fn balancer_traffic(&self) -> BTreeMap<Uuid, BalancerTraffic> {
-        let networks = self.ledger.lock().snapshot().networks;
-        networks
-            .values()
-            .flatten()
-            .filter_map(|network| self.plane.balancer_traffic(network).ok())
-            .flatten()
-            .collect()
+        self.counters(|network| self.plane.balancer_traffic(network).ok())
     }
 
     /// Returns the state and the counters of this host's proxies, by load balancer.

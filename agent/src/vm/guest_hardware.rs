@@ -14,31 +14,28 @@ pub struct GuestHardware {
     pub machine_types: Vec<String>,
     /// CPU models that this host fully supports; empty under emulation.
     pub cpu_models: Vec<String>,
-    /// The CPU flags recommended by QEMU's guide that this host has.
+    /// The CPU flags that this host has.
     pub cpu_features: Vec<String>,
 }
 
-/// Flags that mitigate CPU vulnerabilities, report on them, or make mitigations cheap: those that QEMU's guide for KVM names
-/// (`docs/system/cpu-models-x86.rst.inc`), less `tsx-ctrl`, which is for guests with TSX; and `arch-capabilities`, without which a
-/// guest does not see `mds-no` and `taa-no`.
-const MITIGATION_FLAGS: [&str; 13] = [
-    "pcid",
-    "spec-ctrl",
-    "stibp",
-    "ssbd",
-    "md-clear",
-    "pdpe1gb",
-    "arch-capabilities",
-    "mds-no",
-    "taa-no",
-    "ibpb",
-    "virt-ssbd",
-    "amd-ssbd",
-    "amd-no-ssb",
-];
+/// A guest architecture in libvirt's `capabilities` document.
+#[derive(Deserialize)]
+struct Architecture {
+    #[serde(rename = "@name")]
+    name: String,
+    #[serde(default)]
+    machine: Vec<String>,
+    #[serde(default)]
+    domain: Vec<DomainKind>,
+}
 
-/// Returns the versioned q35 machine types for x86-64 in libvirt's `capabilities` document.
-pub fn machine_types(capabilities: &str) -> Result<Vec<String>, quick_xml::DeError> {
+#[derive(Deserialize)]
+struct DomainKind {
+    #[serde(rename = "@type")]
+    kind: String,
+}
+
+fn native_guests(capabilities: &str) -> Result<impl Iterator<Item = Architecture>, quick_xml::DeError> {
     #[derive(Deserialize)]
     struct Capabilities {
         #[serde(default)]
@@ -48,25 +45,22 @@ pub fn machine_types(capabilities: &str) -> Result<Vec<String>, quick_xml::DeErr
     struct GuestKind {
         arch: Architecture,
     }
-    #[derive(Deserialize)]
-    struct Architecture {
-        #[serde(rename = "@name")]
-        name: String,
-        #[serde(default)]
-        machine: Vec<MachineType>,
-    }
-    #[derive(Deserialize)]
-    struct MachineType {
-        #[serde(rename = "$text")]
-        name: String,
-    }
-    let capabilities: Capabilities = quick_xml::de::from_str(capabilities)?;
-    let native = capabilities.guest.into_iter().filter(|guest| guest.arch.name == "x86_64");
+    let Capabilities { guest } = quick_xml::de::from_str(capabilities)?;
+    Ok(guest.into_iter().map(|guest| guest.arch).filter(|arch| arch.name == "x86_64"))
+}
+
+/// Returns whether libvirt would run an x86-64 guest with KVM.
+pub(super) fn offers_kvm(capabilities: &str) -> Result<bool, quick_xml::DeError> {
+    Ok(native_guests(capabilities)?.flat_map(|arch| arch.domain).any(|domain| domain.kind == "kvm"))
+}
+
+/// Returns the versioned q35 machine types for x86-64 in libvirt's `capabilities` document.
+pub fn machine_types(capabilities: &str) -> Result<Vec<String>, quick_xml::DeError> {
     let versioned = |name: &String| {
         name.strip_prefix("pc-q35-").is_some_and(|version| version.starts_with(|c: char| c.is_ascii_digit()))
     };
     let mut names: Vec<String> =
-        native.flat_map(|guest| guest.arch.machine).map(|machine| machine.name).filter(versioned).collect();
+        native_guests(capabilities)?.flat_map(|arch| arch.machine).filter(versioned).collect();
     names.sort_unstable();
     names.dedup();
     Ok(names)
@@ -142,18 +136,15 @@ impl DomainCapabilities {
         quick_xml::se::to_string(&cpu).ok()
     }
 
-    /// Returns the recommended flags in `expanded`, libvirt's expansion of [`Self::host_cpu`]. Excludes flags that belong to the
+    /// Returns the flags in `expanded`, libvirt's expansion of [`Self::host_cpu`]. Excludes flags that belong to the
     /// model but that this host lacks, which the expansion also lists.
     pub fn cpu_features(&self, expanded: &str) -> Result<Vec<String>, quick_xml::DeError> {
         let disabled = self.mode("host-model").into_iter().flat_map(|mode| &mode.feature);
         let disabled: Vec<&str> =
             disabled.filter(|one| one.policy == "disable").map(|one| one.name.as_str()).collect();
         let cpu: Cpu = quick_xml::de::from_str(expanded)?;
-        let is_supported = |name: &&str| {
-            !disabled.contains(name)
-                && cpu.feature.iter().any(|one| one.policy != "disable" && one.name == **name)
-        };
-        Ok(MITIGATION_FLAGS.iter().filter(|name| is_supported(name)).map(|name| (*name).to_owned()).collect())
+        let enabled = cpu.feature.into_iter().filter(|one| one.policy != "disable").map(|one| one.name);
+        Ok(enabled.filter(|name| !disabled.contains(&name.as_str())).collect())
     }
 
     fn mode(&self, name: &str) -> Option<&Mode> {

@@ -10,7 +10,7 @@
 //! [`decide`] is pure; [`HostFacts::gather`] reads this host.
 
 use super::Acceleration;
-use serde::Deserialize;
+use super::guest_hardware::offers_kvm;
 use std::fs::{self, OpenOptions};
 use std::io;
 use std::path::Path;
@@ -166,33 +166,4 @@ fn has_flag(cpuinfo: &str, flag: &str) -> bool {
     });
     let has_flag = |values: &str| values.split_ascii_whitespace().any(|value| value == flag);
     cpus.next().is_some_and(has_flag) && cpus.all(has_flag)
-}
-
-/// Whether libvirt would run an x86_64 guest with KVM.
-fn offers_kvm(capabilities: &str) -> Result<bool, quick_xml::DeError> {
-    #[derive(Deserialize)]
-    struct Capabilities {
-        #[serde(default)]
-        guest: Vec<GuestKind>,
-    }
-    #[derive(Deserialize)]
-    struct GuestKind {
-        arch: Architecture,
-    }
-    #[derive(Deserialize)]
-    struct Architecture {
-        #[serde(rename = "@name")]
-        name: String,
-        #[serde(default)]
-        domain: Vec<DomainKind>,
-    }
-    #[derive(Deserialize)]
-    struct DomainKind {
-        #[serde(rename = "@type")]
-        kind: String,
-    }
-    let capabilities: Capabilities = quick_xml::de::from_str(capabilities)?;
-    let native = |guest: &GuestKind| guest.arch.name == "x86_64";
-    let kvm = |guest: &GuestKind| guest.arch.domain.iter().any(|domain| domain.kind == "kvm");
-    Ok(capabilities.guest.iter().any(|guest| native(guest) && kvm(guest)))
 }

@@ -5,17 +5,18 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::{fs, io};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
 use super::prober::{CheckTargets, Prober};
-use crate::error::{Error, ErrorContext as _};
+use crate::error::Error;
+use crate::kernel::notes;
 use crate::network::health::{CheckKey, Health, HealthResults};
 use crate::network::{Balancer, Frontend, Network};
 
@@ -75,16 +76,7 @@ impl HealthMonitor {
     /// Saves the results that the rules of a network are built from.
     pub(crate) fn save(&self, network: Uuid, results: &HealthResults) -> Result<(), Error> {
         let path = self.file(network);
-        let write = || {
-            if results.is_empty() {
-                let is_gone = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
-                return fs::remove_file(&path)
-                    .or_else(|error| if is_gone(&error) { Ok(()) } else { Err(error) });
-            }
-            fs::create_dir_all(&self.directory)?;
-            fs::write(&path, serde_json::to_vec(&Vec::from_iter(results))?)
-        };
-        write().with_action(|| format!("write {}", path.display()))
+        if results.is_empty() { notes::remove(&path) } else { notes::write(&path, &Vec::from_iter(results)) }
     }
 
     /// Starts, updates or ends the checks of `network`, whose namespace is at `path`.

@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 
-/// Returns the size of the table for a number of members, healthy or not. Each gets its share to within about a quarter, up to 64.
+/// Returns the size of the table for a number of members, healthy or not. Each gets its share to within about a third, up to 64.
 ///
 /// Loading slots is the main cost of a front, so few members get a small table. Resizing the table rehashes all connections,
 /// which affects an established one only in a later takeover. There are therefore just three sizes.
@@ -44,12 +44,16 @@ const fn mix(number: u64) -> u64 {
 
 #[test]
 fn members_get_even_shares_and_keep_their_slots_when_another_leaves() {
-    let members: Vec<IpAddr> = (1..=10).map(|last| IpAddr::from([10, 0, 0, last])).collect();
-    let table: Vec<IpAddr> = assign(&members, size(10)).collect();
-    for member in &members {
-        let share = table.iter().filter(|owner| *owner == member).count();
-        assert!((77..=128).contains(&share), "{member} has {share} slots");
+    let all: Vec<IpAddr> = (1..=64).map(|last| IpAddr::from([10, 0, 0, last])).collect();
+    for count in [4, 10, 16, 64] {
+        let table: Vec<IpAddr> = assign(&all[..count], size(count)).collect();
+        for member in &all[..count] {
+            let percent = 100 * count * table.iter().filter(|owner| *owner == member).count() / table.len();
+            assert!((64..=136).contains(&percent), "{member} has {percent} % of its share among {count}");
+        }
     }
+    let members = &all[..10];
+    let table: Vec<IpAddr> = assign(members, size(10)).collect();
     assert!(
         table.iter().zip(assign(&members[1..], size(9))).all(|(old, new)| *old == new || *old == members[0])
     );

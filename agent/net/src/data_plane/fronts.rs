@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::LazyLock;
 
@@ -26,7 +26,7 @@ use crate::kernel::connections;
 use crate::kernel::links::{self, Link, LinkSettings, with_links};
 use crate::kernel::namespace::{Namespace, in_namespace, sysctl};
 use crate::kernel::netlink::Netlink;
-use crate::kernel::tables::{ForwardingTables, GATEWAY_V6, NextHop};
+use crate::kernel::tables::{DEFAULT_ROUTES, ForwardingTables, GATEWAY_V6, NextHop};
 use crate::network::connection::{Connection, Verdict};
 use crate::network::health::HealthResults;
 use crate::network::mac::Mac;
@@ -186,11 +186,9 @@ fn plug_in(addresses: &[IpAddr], mtu: u32) -> io::Result<()> {
         // The front answers pings for these addresses.
         tables.addresses.extend(addresses.iter().map(|address| (loopback.index, IpNet::from(*address))));
         tables.neighbours.insert((device.index, GATEWAY_V6.into()), Mac::GATEWAY);
-        let everywhere = [IpAddr::from(Ipv4Addr::UNSPECIFIED), Ipv6Addr::UNSPECIFIED.into()]
-            .map(|any| IpNet::new_assert(any, 0));
         tables
             .routes
-            .extend(everywhere.map(|block| (block, NextHop::Router(device.index, GATEWAY_V6.into()))));
+            .extend(DEFAULT_ROUTES.map(|block| (block, NextHop::Router(device.index, GATEWAY_V6.into()))));
         tables.write(&ForwardingTables::read(netlink)?, netlink)
     })
 }

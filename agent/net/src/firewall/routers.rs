@@ -127,7 +127,7 @@ fn add_lookup(rules: &mut Ruleset, network: &Network, tables: &RouteTables<'_>, 
     rules.chain("relayed", "", relayed);
 
     let proxies = proxy_addresses::of(network);
-    let mut by_source = Vec::new();
+    let (local, mut by_source) = (Vec::from_iter(local_instances(network)), Vec::new());
     for (position, (subnet, routes)) in tables.subnets.iter().enumerate() {
         let is_inside = |addresses: &[IpAddr]| {
             addresses.iter().any(|address| subnet.blocks.iter().any(|block| block.contains(address)))
@@ -147,7 +147,7 @@ fn add_lookup(rules: &mut Ruleset, network: &Network, tables: &RouteTables<'_>, 
             ));
         }
         // A router's packets follow the routes of its own subnet, whatever their source.
-        let routers = local_instances(network).filter(|(_, nic)| is_inside(&nic.addresses));
+        let routers = local.iter().filter(|(_, nic)| is_inside(&nic.addresses));
         lookup.extend(routers.map(|(_, nic)| format!("iifname \"{}\" {verdict}", nic.tap())));
     }
     rules.chain(

@@ -2,14 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 
-use ipnet::IpNet;
 use netlink_bindings::traits::{NetlinkRequest, Protocol};
 use netlink_bindings::utils::{find_attr, push_header};
 
 use super::netlink::Netlink;
-use super::tables::{NextHop, family, set_route};
+use super::tables::{DEFAULT_ROUTES, NextHop, family, set_route};
 
 /// Message types of `NETLINK_ROUTE` (`linux/rtnetlink.h`), each with its flags.
 const ADD: (u16, u16) = (32, 0x600);
@@ -31,8 +30,8 @@ const OWN_PRIORITY: u32 = 100;
 
 /// Makes `routes` the only marked routes of the calling thread's namespace, for both IP versions.
 pub(crate) fn write(netlink: &mut Netlink, routes: &BTreeMap<u32, NextHop>) -> io::Result<()> {
-    for any in [IpAddr::from(Ipv4Addr::UNSPECIFIED), Ipv6Addr::UNSPECIFIED.into()] {
-        let everywhere = IpNet::new_assert(any, 0);
+    for everywhere in DEFAULT_ROUTES {
+        let any = everywhere.addr();
         let mut present = BTreeSet::new();
         netlink.dump(&RuleRequest::new(LIST, any, None), |rule| {
             let mark = rule.get(HEADER..).and_then(|attributes| find_attr(attributes, MARK)?.try_into().ok());

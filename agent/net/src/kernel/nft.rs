@@ -1,7 +1,7 @@
 //! Installs nftables rules and records the installed ruleset in a file, called a note.
 //!
-//! Notes are needed because reading large tables back from the kernel takes seconds. Their directory is cleared at boot, like the
-//! kernel's rules. Without a note, the whole table is replaced in one transaction, so no packet sees a partial ruleset.
+//! Notes are needed because reading large tables back from the kernel takes seconds. Without a note,
+//! the whole table is replaced in one transaction, so no packet sees a partial ruleset.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::error::{Error, ErrorContext as _};
 use crate::kernel::namespace::run;
+use crate::kernel::notes;
 use crate::kernel::ruleset::Ruleset;
 
 /// The directory that records the installed ruleset of each namespace.
@@ -26,7 +27,6 @@ impl InstalledRulesets {
         rules: &Ruleset,
         on_applied: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let path = self.path(name);
         let installed = self.read(name);
         if installed.as_ref() == Some(rules) {
             return Ok(());
@@ -45,10 +45,7 @@ impl InstalledRulesets {
             nft(&rules.full_script()).with_action(|| format!("set the rules of {name}"))?;
         }
         on_applied()?;
-        let text = serde_json::to_vec(rules).with_action(|| format!("save the rules of {name}"))?;
-        fs::create_dir_all(&self.0)
-            .and_then(|()| fs::write(&path, text))
-            .with_action(|| format!("write {}", path.display()))
+        notes::write(&self.path(name), rules)
     }
 
     /// Removes a table from the calling thread's namespace, whose note is `name`.
@@ -65,10 +62,7 @@ impl InstalledRulesets {
 
     /// Deletes a note, so that the next call of `apply` replaces the whole table.
     pub(crate) fn forget(&self, name: &str) -> Result<(), Error> {
-        match fs::remove_file(self.path(name)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            result => result.with_action(|| format!("remove {}", self.path(name).display())),
-        }
+        notes::remove(&self.path(name))
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {

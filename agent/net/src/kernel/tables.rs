@@ -40,6 +40,12 @@ const VIA: u16 = 18;
 /// `IFA_F_NODAD`: skips duplicate address detection.
 const NO_DAD: u32 = 2;
 
+/// The destinations of the default routes, for IPv4 and IPv6.
+pub(crate) const DEFAULT_ROUTES: [IpNet; 2] = [
+    IpNet::new_assert(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0),
+    IpNet::new_assert(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 0),
+];
+
 /// The forwarding state of a namespace. Devices are identified by index.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ForwardingTables {

@@ -23,7 +23,7 @@ pub struct CustomRoute {
 pub struct Router {
     /// The uid of the NAT gateway or of the NIC.
     pub uid: Uuid,
-    /// Its addresses in the network.
+    /// The router's private addresses.
     pub addresses: Vec<IpAddr>,
     /// The tunnel address of its host.
     pub host: IpAddr,

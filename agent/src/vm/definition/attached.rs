@@ -67,7 +67,7 @@ impl AttachedDevices {
 
     /// Parses libvirt's domain XML. Returns `None` if it does not have the expected form.
     pub fn read(document: &str) -> Option<Self> {
-        let Document { devices } = quick_xml::de::from_str(document).ok()?;
+        let devices: Devices = devices_of(document)?;
         let slot = |address: Option<Address>| pci::slot_of_bus(hexadecimal(&address?.bus?)?);
         let (mut disks, mut overlaid, mut limits) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
         let mut foreign_disks = BTreeSet::new();
@@ -112,9 +112,13 @@ impl AttachedDevices {
     }
 }
 
-#[derive(Deserialize)]
-struct Document {
-    devices: Devices,
+/// Reads the `<devices>` of a domain. Each caller names only the elements that it needs, so that no other can fail it.
+pub(super) fn devices_of<T: serde::de::DeserializeOwned>(document: &str) -> Option<T> {
+    #[derive(Deserialize)]
+    struct Document<T> {
+        devices: T,
+    }
+    quick_xml::de::from_str(document).ok().map(|Document { devices }| devices)
 }
 
 #[derive(Deserialize)]

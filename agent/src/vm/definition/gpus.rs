@@ -1,5 +1,6 @@
 //! The parts of a domain that pass GPUs through: the devices, and the address space that their BARs need.
 
+use super::attached::devices_of;
 use super::pci::{PciAddress, RootPort};
 use crate::gpus::PciFunction;
 use crate::vm::{Firmware, Guest};
@@ -27,20 +28,7 @@ pub(super) struct HostDevice {
 
 #[derive(Debug, Serialize, Deserialize)]
 struct HostDeviceSource {
-    address: Option<SourceAddress>,
-}
-
-#[derive(Debug, Serialize, Deserialize, Default)]
-#[serde(default)]
-struct SourceAddress {
-    #[serde(rename = "@domain")]
-    domain: String,
-    #[serde(rename = "@bus")]
-    bus: String,
-    #[serde(rename = "@slot")]
-    slot: String,
-    #[serde(rename = "@function")]
-    function: String,
+    address: Option<PciAddress>,
 }
 
 /// A `<maxphysaddr>` element.
@@ -75,14 +63,7 @@ pub(super) fn host_devices(guest: &Guest, ports: impl Iterator<Item = RootPort>)
             mode: "subsystem",
             kind: "pci",
             managed: "no",
-            source: HostDeviceSource {
-                address: Some(SourceAddress {
-                    domain: format!("{:#06x}", function.domain),
-                    bus: format!("{:#04x}", function.bus),
-                    slot: format!("{:#04x}", function.slot),
-                    function: format!("{:#x}", function.function),
-                }),
-            },
+            source: HostDeviceSource { address: Some(PciAddress::on_host(function)) },
             address: port.function_behind(function.function.into(), gpu.functions.len() > 1),
         }));
     }
@@ -116,27 +97,24 @@ pub(super) fn address_width(guest: &Guest) -> Option<AddressWidth> {
     (bits > DEFAULT_ADDRESS_BITS).then_some(AddressWidth { mode: "emulate", bits })
 }
 
+/// A `<hostdev>` element of any domain.
+#[derive(Deserialize)]
+struct DefinedHostDevice {
+    source: Option<HostDeviceSource>,
+}
+
 /// Returns the host's PCI functions that libvirt's `document` passes through.
 pub fn passed_through(document: &str) -> Vec<PciFunction> {
     #[derive(Deserialize)]
-    struct Document {
-        devices: Devices,
-    }
-    #[derive(Deserialize)]
     struct Devices {
         #[serde(default)]
-        hostdev: Vec<Device>,
+        hostdev: Vec<DefinedHostDevice>,
     }
-    #[derive(Deserialize)]
-    struct Device {
-        source: Option<HostDeviceSource>,
-    }
-    let function = |device: Device| {
-        let SourceAddress { domain, bus, slot, function } = device.source?.address?;
+    let function = |device: DefinedHostDevice| {
+        let PciAddress { domain, bus, slot, function, .. } = device.source?.address?;
         PciFunction::parse(&format!("{domain}:{bus}:{slot}.{function}").replace("0x", ""))
     };
-    let devices = quick_xml::de::from_str::<Document>(document).map(|document| document.devices.hostdev);
-    devices.unwrap_or_default().into_iter().filter_map(function).collect()
+    devices_of::<Devices>(document).into_iter().flat_map(|all| all.hostdev).filter_map(function).collect()
 }
 
 #[cfg(test)]

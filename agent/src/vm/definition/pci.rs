@@ -143,28 +143,34 @@ pub fn target_name(slot: u32) -> String {
     letters.iter().rev().collect()
 }
 
-/// An `<address type="pci">` element.
-#[derive(Debug, PartialEq, Eq, Serialize)]
+/// An `<address>` element of a PCI function. On the host, it has no type.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, serde::Deserialize)]
+#[serde(default)]
 pub(super) struct PciAddress {
-    #[serde(rename = "@type")]
+    #[serde(rename = "@type", skip_deserializing, skip_serializing_if = "str::is_empty")]
     kind: &'static str,
     #[serde(rename = "@domain")]
-    domain: &'static str,
+    pub(super) domain: String,
     #[serde(rename = "@bus")]
-    bus: String,
+    pub(super) bus: String,
     #[serde(rename = "@slot")]
-    slot: String,
+    pub(super) slot: String,
     #[serde(rename = "@function")]
-    function: String,
-    #[serde(rename = "@multifunction", skip_serializing_if = "Option::is_none")]
+    pub(super) function: String,
+    #[serde(rename = "@multifunction", skip_deserializing, skip_serializing_if = "Option::is_none")]
     multifunction: Option<&'static str>,
 }
 
 impl PciAddress {
+    pub(super) fn on_host(at: &crate::gpus::PciFunction) -> Self {
+        let address = Self::new(at.bus.into(), at.slot.into(), at.function.into(), None);
+        Self { kind: "", domain: format!("{:#06x}", at.domain), ..address }
+    }
+
     fn new(bus: u32, device: u32, function: u32, multifunction: Option<&'static str>) -> Self {
         Self {
             kind: "pci",
-            domain: "0x0000",
+            domain: "0x0000".to_owned(),
             bus: format!("{bus:#04x}"),
             slot: format!("{device:#04x}"),
             function: format!("{function:#x}"),
