@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt as _;
+use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use rempart_api::Timestamp;
@@ -51,13 +52,8 @@ pub(crate) struct CertificateOrders {
 impl CertificateOrders {
     /// Runs until this controller stops.
     pub(crate) async fn run(self) {
-        let (mut leadership, limits) = (self.node.leadership(), Mutex::default());
-        while leadership.wait_for(|now| now.is_me).await.is_ok() {
-            tokio::select! {
-                _ = leadership.wait_for(|now| !now.is_me) => {}
-                _ = futures_util::future::join(self.order_all(&limits), self.follow_renewal_info()) => {}
-            }
-        }
+        let limits = Mutex::default();
+        self.node.while_leading(|| join(self.order_all(&limits), self.follow_renewal_info())).await;
     }
 
     async fn order_all(&self, limits: &Mutex<OrderLimits>) {

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
 use rempart_model::{Command, DownloadCommand, DownloadEvent, Object, SHARED_TENANT, State};
 
@@ -46,14 +47,7 @@ pub(crate) struct ImageDownloads {
 impl ImageDownloads {
     /// Runs until this controller stops.
     pub(crate) async fn run(self) {
-        let mut leadership = self.node.leadership();
-        while leadership.wait_for(|now| now.is_me).await.is_ok() {
-            tokio::select! {
-                _ = leadership.wait_for(|now| !now.is_me) => {}
-                () = self.download_all() => {}
-                () = self.schedule_refreshes() => {}
-            }
-        }
+        self.node.while_leading(|| join(self.download_all(), self.schedule_refreshes())).await;
     }
 
     async fn schedule_refreshes(&self) {

@@ -21,6 +21,7 @@ mod instance_metrics;
 mod model_downloads;
 pub mod pki;
 pub mod raft;
+pub mod rate_limit;
 pub mod reconcile;
 pub mod replica;
 pub mod service;

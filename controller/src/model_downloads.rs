@@ -8,11 +8,11 @@
 
 mod hub;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::digest;
+use futures_util::future::join;
 use rempart_api::inference::ModelSpec;
 use rempart_model::{Command, ModelCommand, ModelDetail, Object, Spec, State, StoredModel};
 
@@ -65,18 +65,11 @@ pub(crate) struct ModelDownloads {
 impl ModelDownloads {
     /// Runs until this controller stops.
     pub(crate) async fn run(self) {
-        let mut leadership = self.node.leadership();
-        while leadership.wait_for(|now| now.is_me).await.is_ok() {
-            tokio::select! {
-                _ = leadership.wait_for(|now| !now.is_me) => {}
-                () = self.download_all() => return,
-                never = self.add_footprints() => match never {},
-            }
-        }
+        self.node.while_leading(|| join(self.download_all(), self.add_footprints())).await;
     }
 
     /// Completes the models that were stored before cluster version 6. It polls, because a file can arrive without a change of the state.
-    async fn add_footprints(&self) -> Infallible {
+    async fn add_footprints(&self) {
         loop {
             for (model, stored) in self.replica.state().models_without_footprint() {
                 if let Some(completed) = self.blobs.analyse_model(stored).await {

@@ -55,6 +55,14 @@ struct TokenErrorResponse {
     error_description: Option<String>,
 }
 
+/// Reads the certificate authorities in the file that a setting names.
+pub(crate) fn read_ca_file(setting: &str, path: &std::path::Path) -> Result<Vec<Certificate>, String> {
+    let refuse = |why: &dyn std::fmt::Display| format!("{setting} {}: {why}", path.display());
+    let roots = Certificate::from_pem_bundle(&fs::read(path).map_err(|error| refuse(&error))?).ok();
+    let roots = roots.filter(|roots| !roots.is_empty());
+    roots.ok_or_else(|| refuse(&"the file contains no certificate in PEM format"))
+}
+
 impl IssuerClient {
     pub(super) fn new(issuer: IssuerSettings) -> Result<IssuerClient, String> {
         let mut http = Client::builder()
@@ -67,14 +75,7 @@ impl IssuerClient {
             .https_only(!is_loopback(&issuer.url.url))
             .user_agent(concat!("rempart-controller/", env!("CARGO_PKG_VERSION")));
         if let Some(path) = &issuer.ca_file {
-            let to_error = |why: String| format!("ca-file {}: {why}", path.display());
-            let pem = fs::read(path).map_err(|error| to_error(error.to_string()))?;
-            let authorities =
-                Certificate::from_pem_bundle(&pem).map_err(|error| to_error(error.to_string()))?;
-            if authorities.is_empty() {
-                return Err(to_error("the file contains no certificate".to_owned()));
-            }
-            http = http.tls_certs_only(authorities);
+            http = http.tls_certs_only(read_ca_file("ca-file", path)?);
         }
         let http = http.build().map_err(|error| error_chain(&error))?;
         Ok(IssuerClient { http, issuer })

@@ -36,6 +36,7 @@ use serde::Deserialize;
 
 pub use account::AccountKeys;
 pub use authority::{AuthorityError, ExtendedToken, OneTimeToken, TokenAudience, TokenAuthority};
+pub(crate) use fetch::read_ca_file;
 pub use issuer::OidcError;
 pub use passkey::{Assertion, CEREMONY_LIFETIME, Finished, PasskeyError, RelyingParty};
 pub use plan::VerifiedPlan;

@@ -89,7 +89,7 @@ pub enum Finished<G> {
     Confirmation(Box<Assertion>, Proof),
     /// A verified registration.
     Registered {
-        /// What was granted when it began.
+        /// The authorisation that was checked at the start of the ceremony.
         grant: G,
         /// The credential ID, in base64url.
         id: String,

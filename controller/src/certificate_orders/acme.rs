@@ -18,7 +18,7 @@ use instant_acme::{
 };
 use parking_lot::Mutex;
 use rempart_api::Timestamp;
-use reqwest::{Body, Certificate, Url};
+use reqwest::{Body, Url};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use serde_json::Value;
@@ -91,12 +91,7 @@ impl AcmeClient {
     pub(crate) fn new(directory: Url, ca_file: Option<&Path>) -> Result<AcmeClient, String> {
         let mut http = reqwest::Client::builder().https_only(true).timeout(REQUEST_TIMEOUT);
         if let Some(path) = ca_file {
-            let refuse = |why: &dyn std::fmt::Display| format!("acme-ca-file {}: {why}", path.display());
-            let pem = std::fs::read(path).map_err(|error| refuse(&error))?;
-            let roots = Certificate::from_pem_bundle(&pem).ok().filter(|roots| !roots.is_empty());
-            http = http.tls_certs_only(
-                roots.ok_or_else(|| refuse(&"the file contains no certificate in PEM format"))?,
-            );
+            http = http.tls_certs_only(crate::auth::read_ca_file("acme-ca-file", path)?);
         }
         let http = http.user_agent(concat!("rempart/", env!("CARGO_PKG_VERSION"))).build();
         Ok(AcmeClient {

@@ -8,10 +8,7 @@ mod changes;
 use std::sync::Arc;
 
 use axum::body::Body;
-use axum::extract::State as Shared;
-use axum::http::{HeaderName, HeaderValue, Method, Request as HttpRequest, StatusCode, Uri, header};
-use axum::response::Response;
-use axum::routing::{MethodRouter, post};
+use axum::http::{HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use rempart_api::assistant::USER_AGENT;
 use rempart_api::trace::{Connection, name_in_path};
 use rempart_api::{Kind, Problem, Reference, Scope, Urn, console, fields, standing};
@@ -21,9 +18,8 @@ use rempart_mcp::{
 use serde_json::{Map, Value, json};
 use tower::ServiceExt as _;
 
-use super::cluster::method_not_allowed;
-use super::middleware::with_context;
-use super::problem::{ApiError, StatusTable};
+use super::middleware::{HttpRequest, HttpResult, RequestContext};
+use super::problem::ApiError;
 use super::query::decode;
 use super::{HttpSettings, Interface, MAX_BODY_BYTES, caller, routes};
 use crate::auth::AuthError;
@@ -32,24 +28,17 @@ use crate::service::Caller;
 /// Largest answer of this API that is read for an assistant, in bytes.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
-pub(super) fn mcp() -> MethodRouter<Arc<HttpSettings>> {
-    post(serve).fallback(|request| method_not_allowed(request, "POST"))
-}
-
-async fn serve(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    with_context(&settings, StatusTable::Spec, None, request, |context, request| {
-        let settings = settings.clone();
-        async move {
-            let caller = caller(&settings, &context, request.headers()).await?;
-            let token = request.headers().get(header::AUTHORIZATION).cloned().ok_or_else(|| {
-                let why = "an assistant must send its own token (Authorization: Bearer TOKEN), not a browser session";
-                ApiError::Unauthenticated(AuthError::missing(why))
-            })?;
-            let api = InProcessClient::of(settings.clone(), context.interface, (caller, token), request.uri());
-            Ok(rempart_mcp::handle_http(api, request, &settings.public_url, MAX_BODY_BYTES).await.map(Body::new))
-        }
-    })
-    .await
+pub(super) async fn serve(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let caller = caller(&context, request.headers()).await?;
+    let token = request.headers().get(header::AUTHORIZATION).cloned().ok_or_else(|| {
+        let why = "an assistant must send its own token (Authorization: Bearer TOKEN), not a browser session";
+        ApiError::Unauthenticated(AuthError::missing(why))
+    })?;
+    let api =
+        InProcessClient::of(context.settings.clone(), context.interface, (caller, token), request.uri());
+    Ok(rempart_mcp::handle_http(api, request, &context.settings.public_url, MAX_BODY_BYTES)
+        .await
+        .map(Body::new))
 }
 
 /// An in-process API client with the caller's credentials.
@@ -179,7 +168,7 @@ impl InProcessClient {
     async fn send(&self, call: ApiCall) -> Result<String, (StatusCode, String)> {
         let failed = |why: String| (StatusCode::INTERNAL_SERVER_ERROR, why);
         let body = call.body.as_ref().map_or_else(Body::empty, |body| Body::from(body.to_string()));
-        let request = HttpRequest::builder().method(call.method).uri(call.path).body(body);
+        let request = axum::http::Request::builder().method(call.method).uri(call.path).body(body);
         let mut request = request.map_err(|error| failed(error.to_string()))?;
         let headers = [
             (header::AUTHORIZATION, Some(self.token.clone())),

@@ -2,47 +2,23 @@
 //!
 //! The response starts only after every check that could refuse it; a later failure aborts the body, which every client detects.
 
-use std::sync::Arc;
-
 use axum::body::Body;
-use axum::extract::State as Shared;
-use axum::http::{HeaderName, HeaderValue, Request as HttpRequest, header};
-use axum::response::{IntoResponse as _, Response};
-use axum::routing::{MethodRouter, post};
+use axum::http::{HeaderName, HeaderValue, header};
+use axum::response::IntoResponse as _;
 use rempart_api::cluster::{BACKUP_HEADER, BackupRequest};
 use rempart_api::{ProblemSource, ProblemType};
 
-use super::cluster::method_not_allowed;
-use super::middleware::{RequestContext, with_context};
-use super::problem::{ApiError, StatusTable};
-use super::{HttpSettings, caller, read};
+use super::middleware::{HttpRequest, HttpResult, RequestContext};
+use super::problem::ApiError;
+use super::{operator, read};
 use crate::backup::BackupError;
 use crate::service::{Fault, ServiceError};
 
 /// Path of the backup endpoint.
 pub(super) const BACKUP: &str = "/providers/rempart.cluster/v1/backup";
 
-pub(super) fn backup() -> MethodRouter<Arc<HttpSettings>> {
-    post(take).fallback(|request| method_not_allowed(request, "POST"))
-}
-
-async fn take(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| {
-        begin(settings, context, request)
-    })
-    .await
-}
-
-async fn begin(
-    settings: &HttpSettings,
-    context: RequestContext,
-    request: HttpRequest<Body>,
-) -> Result<Response, ApiError> {
-    let caller = caller(settings, &context, request.headers()).await?;
-    if !caller.operates {
-        return Err(ApiError::Service(ServiceError::Forbidden));
-    }
+pub(super) async fn take(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let caller = operator(&context, request.headers()).await?;
     let (head, body) = request.into_parts();
     let bytes = read(&head.headers, body).await?;
     let at = || vec![ProblemSource { pointer: "/recipients".to_owned(), parameter: String::new() }];
@@ -53,7 +29,7 @@ async fn begin(
         )
     })?;
     let (summary, pieces) =
-        settings.backups.take(&caller, &wanted.recipients).await.map_err(|error| match error {
+        context.settings.backups.take(&caller, &wanted.recipients).await.map_err(|error| match error {
             BackupError::InvalidRecipients(why) => ApiError::Invalid(at(), why.into()),
             BackupError::NotNow(why) => {
                 ApiError::Custom(axum::http::StatusCode::CONFLICT, ProblemType::ResourceConflict, why.into())

@@ -1,21 +1,17 @@
 //! Cluster management over HTTP: `rempart.cluster` (`rempart_api::cluster`). Operators only.
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::{Path, State as Shared};
-use axum::http::{Request as HttpRequest, StatusCode};
-use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get, post};
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
 use rempart_api::ProblemSource;
-use rempart_api::cluster::{Replica, ReplicaSpec, ResumeRequest};
+use rempart_api::cluster::{ReplicaSpec, ResumeRequest};
 use rempart_model::message;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
-use super::middleware::{RequestContext, with_context};
-use super::problem::{ApiError, StatusTable};
-use super::{HttpSettings, caller, read};
-use crate::service::{ClusterCall, ClusterReply, ClusterRequest};
+use super::middleware::{HttpRequest, HttpResult, RequestContext, path_parameters};
+use super::problem::ApiError;
+use super::{operator, read};
+use crate::service::{Caller, ClusterCall, ClusterReply, ClusterRequest};
 
 /// Path of the controller list.
 pub(super) const REPLICAS: &str = "/providers/rempart.cluster/v1/replicas";
@@ -27,155 +23,82 @@ pub(super) const LEAD: &str = "/providers/rempart.cluster/v1/replicas/{id}/lead"
 /// Path for resuming writes on a restored cluster.
 pub(super) const RESUME: &str = "/providers/rempart.cluster/v1/resume";
 
-type ReplicaIdPath = Result<Path<u64>, axum::extract::rejection::PathRejection>;
-
 #[derive(Deserialize)]
 struct JoinRequest {
     spec: ReplicaSpec,
 }
 
-pub(super) fn replicas() -> MethodRouter<Arc<HttpSettings>> {
-    get(list).fallback(|request| method_not_allowed(request, "GET"))
-}
-
-pub(super) fn replica() -> MethodRouter<Arc<HttpSettings>> {
-    get(show).put(join).delete(leave).fallback(|request| method_not_allowed(request, "GET, PUT, DELETE"))
-}
-
-pub(super) fn lead() -> MethodRouter<Arc<HttpSettings>> {
-    post(transfer_leadership).fallback(|request| method_not_allowed(request, "POST"))
-}
-
-pub(super) fn resume() -> MethodRouter<Arc<HttpSettings>> {
-    post(resume_writes).fallback(|request| method_not_allowed(request, "POST"))
-}
-
-pub(super) async fn method_not_allowed(request: HttpRequest<Body>, allowed: &'static str) -> Response {
-    ApiError::MethodNotAllowed(allowed).into_response(request.uri().path(), StatusTable::default())
-}
-
-/// Runs a cluster call. As everywhere, authentication and authorisation precede parsing.
-async fn run_call<F>(
-    settings: &HttpSettings,
+async fn run_call(
     context: &RequestContext,
-    request: HttpRequest<Body>,
-    call: impl FnOnce(HttpRequest<Body>) -> F,
-) -> Result<ClusterReply, ApiError>
-where
-    F: Future<Output = Result<ClusterCall, ApiError>>,
-{
-    let caller = caller(settings, context, request.headers()).await?;
-    if !caller.operates {
-        return Err(ApiError::Service(crate::service::ServiceError::Forbidden));
-    }
-    let request = ClusterRequest { id: context.id, caller, call: call(request).await? };
+    caller: Caller,
+    call: ClusterCall,
+) -> Result<ClusterReply, ApiError> {
     // Boxed because the future is deeply nested.
-    Box::pin(settings.service.cluster(request)).await.map_err(ApiError::Service)
+    Ok(Box::pin(context.settings.service.cluster(ClusterRequest { id: context.id, caller, call })).await?)
 }
 
 /// Submits a cluster change to the log.
-pub(super) async fn change<F>(
-    settings: &HttpSettings,
-    request: HttpRequest<Body>,
-    call: impl FnOnce(HttpRequest<Body>) -> F,
-) -> Response
-where
-    F: Future<Output = Result<ClusterCall, ApiError>>,
-{
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        run_call(settings, &context, request, call).await?;
-        Ok(StatusCode::ACCEPTED.into_response())
+pub(super) async fn change(context: &RequestContext, caller: Caller, call: ClusterCall) -> HttpResult {
+    run_call(context, caller, call).await?;
+    Ok(StatusCode::ACCEPTED.into_response())
+}
+
+async fn parse_id(request: &mut HttpRequest) -> Result<u64, ApiError> {
+    path_parameters(request).await.map_err(|_| ApiError::NoRoute("a controller ID must be a number".into()))
+}
+
+/// Reads a body whose only field is at `pointer`. The error shows `shape`.
+async fn read_body<T: DeserializeOwned>(
+    request: HttpRequest,
+    pointer: &str,
+    shape: &str,
+) -> Result<T, ApiError> {
+    let (head, body) = request.into_parts();
+    serde_json::from_slice(&read(&head.headers, body).await?).map_err(|error| {
+        let at = ProblemSource { pointer: pointer.to_owned(), parameter: String::new() };
+        ApiError::Malformed(vec![at], format!("the body must be {shape}: {error}").into())
     })
-    .await
 }
 
-fn parse_id(id: ReplicaIdPath) -> Result<u64, ApiError> {
-    id.map(|Path(id)| id).map_err(|_| ApiError::NoRoute("a controller ID must be a number".into()))
+pub(super) async fn list(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let caller = operator(&context, request.headers()).await?;
+    match run_call(&context, caller, ClusterCall::List).await? {
+        ClusterReply::Replicas(list) => Ok(axum::Json(list).into_response()),
+        ClusterReply::Accepted => Err(ApiError::internal()),
+    }
 }
 
-async fn list(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        match run_call(settings, &context, request, |_| async { Ok(ClusterCall::List) }).await? {
-            ClusterReply::Replicas(list) => Ok(axum::Json(list).into_response()),
-            ClusterReply::Accepted => Err(ApiError::internal()),
-        }
-    })
-    .await
+pub(super) async fn show(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let caller = operator(&context, request.headers()).await?;
+    let reply = run_call(&context, caller, ClusterCall::List).await?;
+    let (id, ClusterReply::Replicas(list)) = (parse_id(&mut request).await?, reply) else {
+        return Err(ApiError::internal());
+    };
+    let unknown = || message!("cluster.unknown-controller", "controller {id} does not exist");
+    let found = list.items.into_iter().find(|replica| replica.id == id);
+    Ok(axum::Json(found.ok_or_else(|| ApiError::NoRoute(unknown()))?).into_response())
 }
 
-async fn show(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    id: ReplicaIdPath,
-    request: HttpRequest<Body>,
-) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let reply = run_call(settings, &context, request, |_| async { Ok(ClusterCall::List) }).await?;
-        let (id, ClusterReply::Replicas(list)) = (parse_id(id)?, reply) else {
-            return Err(ApiError::internal());
-        };
-        let found: Option<Replica> = list.items.into_iter().find(|replica| replica.id == id);
-        match found {
-            Some(replica) => Ok(axum::Json(replica).into_response()),
-            None => Err(ApiError::NoRoute(message!(
-                "cluster.unknown-controller",
-                "controller {id} does not exist"
-            ))),
-        }
-    })
-    .await
+pub(super) async fn join(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let caller = operator(&context, request.headers()).await?;
+    let replica_id = parse_id(&mut request).await?;
+    let shape = r#"{"spec": {"address": "HOST:PORT"}}"#;
+    let JoinRequest { spec } = read_body(request, "/spec/address", shape).await?;
+    change(&context, caller, ClusterCall::Join { replica_id, address: spec.address }).await
 }
 
-async fn join(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    id: ReplicaIdPath,
-    request: HttpRequest<Body>,
-) -> Response {
-    change(&settings, request, |request| async {
-        let (head, body) = request.into_parts();
-        let replica_id = parse_id(id)?;
-        let bytes = read(&head.headers, body).await?;
-        let sent: JoinRequest = serde_json::from_slice(&bytes).map_err(|error| {
-            let at = ProblemSource { pointer: "/spec/address".to_owned(), parameter: String::new() };
-            ApiError::Malformed(
-                vec![at],
-                format!("the body must be {{\"spec\": {{\"address\": \"HOST:PORT\"}}}}: {error}").into(),
-            )
-        })?;
-        Ok(ClusterCall::Join { replica_id, address: sent.spec.address })
-    })
-    .await
+pub(super) async fn leave(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let caller = operator(&context, request.headers()).await?;
+    change(&context, caller, ClusterCall::Leave { replica_id: parse_id(&mut request).await? }).await
 }
 
-async fn leave(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    id: ReplicaIdPath,
-    request: HttpRequest<Body>,
-) -> Response {
-    change(&settings, request, |_| async { Ok(ClusterCall::Leave { replica_id: parse_id(id)? }) }).await
+pub(super) async fn transfer_leadership(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let caller = operator(&context, request.headers()).await?;
+    change(&context, caller, ClusterCall::Lead { replica_id: parse_id(&mut request).await? }).await
 }
 
-async fn transfer_leadership(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    id: ReplicaIdPath,
-    request: HttpRequest<Body>,
-) -> Response {
-    change(&settings, request, |_| async { Ok(ClusterCall::Lead { replica_id: parse_id(id)? }) }).await
-}
-
-async fn resume_writes(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    change(&settings, request, |request| async {
-        let (head, body) = request.into_parts();
-        let bytes = read(&head.headers, body).await?;
-        let sent: ResumeRequest = serde_json::from_slice(&bytes).map_err(|error| {
-            let at = ProblemSource { pointer: "/without".to_owned(), parameter: String::new() };
-            ApiError::Malformed(
-                vec![at],
-                format!("the body must be {{\"without\": [\"HOST\"]}}: {error}").into(),
-            )
-        })?;
-        Ok(ClusterCall::Resume { without: sent.without })
-    })
-    .await
+pub(super) async fn resume_writes(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let caller = operator(&context, request.headers()).await?;
+    let sent: ResumeRequest = read_body(request, "/without", r#"{"without": ["HOST"]}"#).await?;
+    change(&context, caller, ClusterCall::Resume { without: sent.without }).await
 }

@@ -10,16 +10,13 @@
 //! A refusal is a problem response sent before the WebSocket upgrade; an open console ends with a close frame that has a code
 //! (`rempart_api::console::CloseCode`) and a reason. Query strings are never logged: they may hold a token.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use axum::body::Body;
+use axum::extract::FromRequestParts as _;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
-use axum::extract::{FromRequestParts as _, Path, State as Shared};
-use axum::http::{HeaderMap, Request as HttpRequest, StatusCode, header};
-use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get, post};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::IntoResponse;
 use futures_util::{SinkExt as _, StreamExt as _};
 use rempart_api::console::{CloseCode, MAX_LOG_BYTES, SUBPROTOCOL, SUBPROTOCOL_BINARY, TOKEN_PREFIX};
 use rempart_api::{ErrorCode, Kind, ProblemType, Urn};
@@ -30,9 +27,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tracing::Instrument as _;
 
-use super::middleware::with_context;
-use super::problem::{ApiError, StatusTable};
-use super::{HttpSettings, caller, uncached};
+use super::middleware::{HttpRequest, HttpResult, RequestContext, path_parameters};
+use super::problem::ApiError;
+use super::{caller, uncached};
 use crate::auth::AuthError;
 use crate::console::{ConsoleError, ConsoleKind, ConsoleStream};
 use crate::service::ServiceError;
@@ -61,133 +58,75 @@ const MAX_MESSAGE_BYTES: usize = 64 * 1024;
 /// Maximum length of a close reason, in bytes: a control frame holds 125, including the code.
 const MAX_REASON_BYTES: usize = 120;
 
-type PathParams = (String, String, String, String);
-
-/// Serves [`CONSOLE`].
-pub(super) fn console() -> MethodRouter<Arc<HttpSettings>> {
-    post(create_token).get(open).fallback(|request| method_not_allowed(request, "POST, GET"))
+#[derive(serde::Deserialize)]
+struct PathParams {
+    tenant: String,
+    workspace: String,
+    instance: String,
+    kind: Option<String>,
 }
 
-/// Serves [`LOG`].
-pub(super) fn log() -> MethodRouter<Arc<HttpSettings>> {
-    get(read_log).fallback(|request| method_not_allowed(request, "GET"))
+pub(super) async fn read_identity(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let (urn, _) = target(&mut request).await?;
+    let caller = caller(&context, request.headers()).await?;
+    let identity = context.settings.consoles.identity(caller, &urn).await?;
+    Ok(uncached(identity))
 }
 
-/// Serves [`IDENTITY`].
-pub(super) fn identity() -> MethodRouter<Arc<HttpSettings>> {
-    get(read_identity).fallback(|request| method_not_allowed(request, "GET"))
+pub(super) async fn create_token(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let (urn, kind) = target(&mut request).await?;
+    let caller = caller(&context, request.headers()).await?;
+    let subject = caller.subject.clone();
+    let access = context.settings.consoles.grant(caller, &urn, kind).await?;
+    tracing::info!(request_id = %context.id, instance = %urn, %kind, subject, "console requested");
+    Ok((StatusCode::CREATED, uncached(access)).into_response())
 }
 
-async fn read_identity(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    names: Result<Path<(String, String, String)>, axum::extract::rejection::PathRejection>,
-    request: HttpRequest<Body>,
-) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let urn = instance(names)?;
-        let caller = caller(settings, &context, request.headers()).await?;
-        let identity = settings.consoles.identity(caller, &urn).await?;
-        Ok(uncached(identity))
-    })
-    .await
+pub(super) async fn open(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let (urn, kind) = target(&mut request).await?;
+    let (mut head, _) = request.into_parts();
+    let token = presented_token(&head.headers, head.uri.query().unwrap_or_default()).ok_or_else(|| {
+        let message = format!(
+            "a console token is required; get one with a POST to this path, then offer the subprotocols \"{SUBPROTOCOL}\" \
+             and \"{TOKEN_PREFIX}TOKEN\""
+        );
+        ApiError::Unauthenticated(AuthError::missing(&message))
+    })?;
+    let upgrade = WebSocketUpgrade::from_request_parts(&mut head, &()).await;
+    let upgrade = upgrade.map_err(|error| {
+        ApiError::BadRequest(format!("this path requires a WebSocket upgrade: {}", error.body_text()).into())
+    })?;
+    let line = context.settings.consoles.open(&urn, kind, &token).await?;
+    let stopping = context.settings.consoles.stopping();
+    let span = tracing::info_span!("console", request_id = %context.id, instance = %urn, %kind);
+    let upgrade = upgrade
+        .protocols([SUBPROTOCOL, SUBPROTOCOL_BINARY])
+        .max_message_size(MAX_MESSAGE_BYTES)
+        .max_frame_size(MAX_MESSAGE_BYTES);
+    Ok(upgrade.on_upgrade(|socket| relay(socket, line, stopping).instrument(span)))
 }
 
-/// Returns the instance in a path that names no kind of console.
-fn instance(
-    names: Result<Path<(String, String, String)>, axum::extract::rejection::PathRejection>,
-) -> Result<Urn, ApiError> {
-    let names = names.map(|Path((tenant, workspace, instance))| {
-        Path((tenant, workspace, instance, ConsoleKind::Serial.to_string()))
-    });
-    Ok(target(names)?.0)
+pub(super) async fn read_log(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let (urn, _) = target(&mut request).await?;
+    let caller = caller(&context, request.headers()).await?;
+    let tail_bytes = tail_bytes(request.uri().query().unwrap_or_default())?;
+    let log = context.settings.consoles.log(caller, &urn, tail_bytes).await?;
+    // Guest output is untrusted: invalid UTF-8 is replaced, and content sniffing is disabled.
+    let headers = [
+        (header::CONTENT_TYPE, "text/plain; charset=utf-8"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    Ok((headers, String::from_utf8_lossy(&log).into_owned()).into_response())
 }
 
-async fn method_not_allowed(request: HttpRequest<Body>, allowed: &'static str) -> Response {
-    ApiError::MethodNotAllowed(allowed).into_response(request.uri().path(), StatusTable::default())
-}
-
-async fn create_token(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    names: Result<Path<PathParams>, axum::extract::rejection::PathRejection>,
-    request: HttpRequest<Body>,
-) -> Response {
-    let settings = &*settings;
-    // Rempart's own provider, so statuses have their standard meaning.
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let (urn, kind) = target(names)?;
-        let caller = caller(settings, &context, request.headers()).await?;
-        let subject = caller.subject.clone();
-        let access = settings.consoles.grant(caller, &urn, kind).await?;
-        tracing::info!(request_id = %context.id, instance = %urn, %kind, subject, "console requested");
-        Ok((StatusCode::CREATED, uncached(access)).into_response())
-    })
-    .await
-}
-
-async fn open(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    names: Result<Path<PathParams>, axum::extract::rejection::PathRejection>,
-    request: HttpRequest<Body>,
-) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let (urn, kind) = target(names)?;
-        let (mut head, _) = request.into_parts();
-        let token = presented_token(&head.headers, head.uri.query().unwrap_or_default()).ok_or_else(|| {
-            let message = format!(
-                "a console token is required; get one with a POST to this path, then offer the subprotocols \"{SUBPROTOCOL}\" \
-                 and \"{TOKEN_PREFIX}TOKEN\""
-            );
-            ApiError::Unauthenticated(AuthError::missing(&message))
-        })?;
-        let upgrade = WebSocketUpgrade::from_request_parts(&mut head, &()).await;
-        let upgrade = upgrade.map_err(|error| {
-            ApiError::BadRequest(format!("this path requires a WebSocket upgrade: {}", error.body_text()).into())
-        })?;
-        let line = settings.consoles.open(&urn, kind, &token).await?;
-        let stopping = settings.consoles.stopping();
-        let span = tracing::info_span!("console", request_id = %context.id, instance = %urn, %kind);
-        let upgrade = upgrade
-            .protocols([SUBPROTOCOL, SUBPROTOCOL_BINARY])
-            .max_message_size(MAX_MESSAGE_BYTES)
-            .max_frame_size(MAX_MESSAGE_BYTES);
-        Ok(upgrade.on_upgrade(|socket| relay(socket, line, stopping).instrument(span)))
-    })
-    .await
-}
-
-async fn read_log(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    names: Result<Path<(String, String, String)>, axum::extract::rejection::PathRejection>,
-    request: HttpRequest<Body>,
-) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let urn = instance(names)?;
-        let caller = caller(settings, &context, request.headers()).await?;
-        let tail_bytes = tail_bytes(request.uri().query().unwrap_or_default())?;
-        let log = settings.consoles.log(caller, &urn, tail_bytes).await?;
-        // Guest output is untrusted: invalid UTF-8 is replaced, and content sniffing is disabled.
-        let headers = [
-            (header::CONTENT_TYPE, "text/plain; charset=utf-8"),
-            (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-            (header::CACHE_CONTROL, "no-store"),
-        ];
-        Ok((headers, String::from_utf8_lossy(&log).into_owned()).into_response())
-    })
-    .await
-}
-
-fn target(
-    names: Result<Path<PathParams>, axum::extract::rejection::PathRejection>,
-) -> Result<(Urn, ConsoleKind), ApiError> {
+async fn target(request: &mut HttpRequest) -> Result<(Urn, ConsoleKind), ApiError> {
     let no_route = |why: String| ApiError::NoRoute(why.into());
-    let Path((tenant, workspace, instance, kind)) = names.map_err(|_| no_route("no such path".to_owned()))?;
+    let PathParams { tenant, workspace, instance, kind } = path_parameters(request).await?;
     for name in [&tenant, &workspace, &instance] {
         rempart_api::check_name(name).map_err(|error| no_route(format!("{name:?}: {error}")))?;
     }
-    let kind = kind.parse().map_err(no_route)?;
+    let kind = kind.map_or(Ok(ConsoleKind::Serial), |kind| kind.parse()).map_err(no_route)?;
     Ok((Urn::in_workspace(Kind::Instance, canonical_tenant(&tenant), &workspace, &instance), kind))
 }
 

@@ -1,28 +1,12 @@
 //! The catalogue of distributions over HTTP, for any authenticated caller.
 
-use std::sync::Arc;
+use axum::response::IntoResponse;
 
-use axum::body::Body;
-use axum::extract::State as Shared;
-use axum::http::Request as HttpRequest;
-use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get};
+use super::caller;
+use super::middleware::{HttpRequest, HttpResult, RequestContext};
 
-use super::cluster::method_not_allowed;
-use super::middleware::with_context;
-use super::problem::{ApiError, StatusTable};
-use super::{HttpSettings, caller};
-
-pub(super) fn route() -> MethodRouter<Arc<HttpSettings>> {
-    get(list).fallback(|request| method_not_allowed(request, "GET"))
-}
-
-async fn list(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let caller = caller(settings, &context, request.headers()).await?;
-        let state = settings.service.state_for(&caller).await.map_err(ApiError::Service)?;
-        Ok(axum::Json(settings.distributions.offered(&state)).into_response())
-    })
-    .await
+pub(super) async fn list(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let caller = caller(&context, request.headers()).await?;
+    let state = context.settings.service.state_for(&caller).await?;
+    Ok(axum::Json(context.settings.distributions.offered(&state)).into_response())
 }

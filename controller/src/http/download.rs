@@ -10,23 +10,19 @@
 //! Deliberately absent: multiple ranges and suffix ranges. The whole file is sent for those, as HTTP allows.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use axum::body::Body;
-use axum::extract::{Path, State as Shared};
-use axum::http::{HeaderMap, Request as HttpRequest, StatusCode, header, response};
+use axum::http::{HeaderMap, StatusCode, header, response};
 use axum::response::Response;
-use axum::routing::{MethodRouter, get};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rempart_api::{ErrorCode, Kind, ProblemType, Urn};
 use rempart_model::canonical_tenant;
 
-use super::cluster::method_not_allowed;
-use super::middleware::with_context;
-use super::problem::{ApiError, StatusTable};
+use super::caller;
+use super::middleware::{HttpRequest, HttpResult, RequestContext, path_parameters};
+use super::problem::ApiError;
 use super::query::decode;
-use super::{HttpSettings, caller};
 use crate::blob::ExportError;
 use crate::console::{ConsoleError, DiskPart};
 use crate::service::{self, Call};
@@ -45,38 +41,20 @@ pub(super) const VOLUME: &str =
 /// Largest part that is sent with a digest, in bytes: such a part is read twice.
 const MAX_DIGESTED_BYTES: u64 = 64 << 20;
 
-/// Serves [`DISK`].
-pub(super) fn disk() -> MethodRouter<Arc<HttpSettings>> {
-    get(read).fallback(|request| method_not_allowed(request, "GET"))
-}
-
-async fn read(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    names: Result<Path<(String, String, String)>, axum::extract::rejection::PathRejection>,
-    request: HttpRequest<Body>,
-) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let Path((tenant, workspace, name)) = names.map_err(|_| ApiError::NoRoute("no such path".into()))?;
-        check_names(&[&tenant, &workspace, &name])?;
-        let snapshot = Urn::in_workspace(Kind::Snapshot, canonical_tenant(&tenant), &workspace, &name);
-        let caller = caller(settings, &context, request.headers()).await?;
-        let range = range(request.headers());
-        let (offset, length) = range.unwrap_or_default();
-        let part = DiskPart { volume: volume(request.uri().query().unwrap_or_default())?, offset, length };
-        let file = settings.consoles.disk(caller, &snapshot, part).await?;
-        let part = resolve_range(range, file.head.size_bytes)?;
-        let tag: String = file.head.tag.iter().map(|byte| format!("{byte:02x}")).collect();
-        let answer = head(range.map(|_| &part), file.head.size_bytes, &tag, &file.head.sha256);
-        let answer = answer.header("rempart-disk-serial", &file.serial).body(Body::from_stream(file.bytes()));
-        answer.map_err(|_| ApiError::internal())
-    })
-    .await
-}
-
-/// Serves [`IMAGE`] and [`VOLUME`].
-pub(super) fn file() -> MethodRouter<Arc<HttpSettings>> {
-    get(read_file).fallback(|request| method_not_allowed(request, "GET"))
+pub(super) async fn read(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let (tenant, workspace, name): (String, String, String) = path_parameters(&mut request).await?;
+    check_names(&[&tenant, &workspace, &name])?;
+    let snapshot = Urn::in_workspace(Kind::Snapshot, canonical_tenant(&tenant), &workspace, &name);
+    let caller = caller(&context, request.headers()).await?;
+    let range = range(request.headers());
+    let (offset, length) = range.unwrap_or_default();
+    let part = DiskPart { volume: volume(request.uri().query().unwrap_or_default())?, offset, length };
+    let file = context.settings.consoles.disk(caller, &snapshot, part).await?;
+    let part = resolve_range(range, file.head.size_bytes)?;
+    let tag: String = file.head.tag.iter().map(|byte| format!("{byte:02x}")).collect();
+    let answer = head(range.map(|_| &part), file.head.size_bytes, &tag, &file.head.sha256);
+    let answer = answer.header("rempart-disk-serial", &file.serial).body(Body::from_stream(file.bytes()));
+    answer.map_err(|_| ApiError::internal())
 }
 
 #[derive(serde::Deserialize)]
@@ -87,60 +65,45 @@ struct PathParams {
     name: String,
 }
 
-async fn read_file(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    names: Result<Path<PathParams>, axum::extract::rejection::PathRejection>,
-    request: HttpRequest<Body>,
-) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let Path(PathParams { tenant, workspace, name }) =
-            names.map_err(|_| ApiError::NoRoute("no such path".into()))?;
-        check_names(&[&tenant, &name])?;
-        check_names(workspace.as_deref().as_slice())?;
-        let tenant = canonical_tenant(&tenant);
-        // Read permission does not give access to the data: that requires permission to make a copy.
-        let (urn, copy) = match &workspace {
-            Some(workspace) => {
-                (Urn::in_workspace(Kind::BlockStorage, tenant, workspace, &name), Kind::Snapshot)
+pub(super) async fn read_file(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let PathParams { tenant, workspace, name } = path_parameters(&mut request).await?;
+    check_names(&[&tenant, &name])?;
+    check_names(workspace.as_deref().as_slice())?;
+    let tenant = canonical_tenant(&tenant);
+    // Read permission does not give access to the data: that requires permission to make a copy.
+    let (urn, copy) = match &workspace {
+        Some(workspace) => (Urn::in_workspace(Kind::BlockStorage, tenant, workspace, &name), Kind::Snapshot),
+        None => (Urn::in_tenant(Kind::Image, tenant, &name), Kind::Image),
+    };
+    let caller = caller(&context, request.headers()).await?;
+    let body = Box::new(service::Body::placeholder());
+    let write = Call::Put { urn: urn.sibling(copy, &name), if_unmodified_since: None, body };
+    for call in [write, Call::Get { urn: urn.clone() }] {
+        context.settings.service.check_right(context.id, caller.clone(), call).await?;
+    }
+    let file = context.settings.blobs.outgoing(&urn).map_err(|why| {
+        let message = format!("{urn} {why}");
+        match why {
+            ExportError::Unknown => ConsoleError::NotFound(message).into(),
+            ExportError::Incomplete | ExportError::OnHost | ExportError::InBackup => {
+                ConsoleError::Conflict(message).into()
             }
-            None => (Urn::in_tenant(Kind::Image, tenant, &name), Kind::Image),
-        };
-        let caller = caller(settings, &context, request.headers()).await?;
-        let body = Box::new(service::Body::placeholder());
-        let write = Call::Put { urn: urn.sibling(copy, &name), if_unmodified_since: None, body };
-        for call in [write, Call::Get { urn: urn.clone() }] {
-            settings
-                .service
-                .check_right(context.id, caller.clone(), call)
-                .await
-                .map_err(ApiError::Service)?;
-        }
-        let file = settings.blobs.outgoing(&urn).map_err(|why| {
-            let message = format!("{urn} {why}");
-            match why {
-                ExportError::Unknown => ConsoleError::NotFound(message).into(),
-                ExportError::Incomplete | ExportError::OnHost | ExportError::InBackup => {
-                    ConsoleError::Conflict(message).into()
-                }
-                ExportError::Blank => {
-                    ApiError::Coded(ErrorCode::Blank, Box::new(ConsoleError::Conflict(message).into()))
-                }
-                ExportError::Unavailable => ConsoleError::Unavailable(message).into(),
+            ExportError::Blank => {
+                ApiError::Coded(ErrorCode::Blank, Box::new(ConsoleError::Conflict(message).into()))
             }
-        })?;
-        let range = range(request.headers());
-        let part = resolve_range(range, file.blob.size_bytes)?;
-        let mut sha256 = Vec::new();
-        if part.end - part.start <= MAX_DIGESTED_BYTES {
-            sha256 =
-                file.sha256(part.clone()).await.map_err(|error| ConsoleError::Internal(error.to_string()))?;
+            ExportError::Unavailable => ConsoleError::Unavailable(message).into(),
         }
-        tracing::info!(target: "audit", %urn, from = part.start, to = part.end, "file download");
-        let answer = head(range.map(|_| &part), file.blob.size_bytes, &file.blob.sha256, &sha256);
-        answer.body(Body::from_stream(file.bytes(part))).map_err(|_| ApiError::internal())
-    })
-    .await
+    })?;
+    let range = range(request.headers());
+    let part = resolve_range(range, file.blob.size_bytes)?;
+    let mut sha256 = Vec::new();
+    if part.end - part.start <= MAX_DIGESTED_BYTES {
+        sha256 =
+            file.sha256(part.clone()).await.map_err(|error| ConsoleError::Internal(error.to_string()))?;
+    }
+    tracing::info!(target: "audit", %urn, from = part.start, to = part.end, "file download");
+    let answer = head(range.map(|_| &part), file.blob.size_bytes, &file.blob.sha256, &sha256);
+    answer.body(Body::from_stream(file.bytes(part))).map_err(|_| ApiError::internal())
 }
 
 fn check_names(names: &[&str]) -> Result<(), ApiError> {

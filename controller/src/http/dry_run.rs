@@ -1,13 +1,8 @@
 //! `rempart.dry-run`: validates each write of a list as a separate PUT, checks permissions for a list of requests, and previews
 //! migrations and drains.
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::State as Shared;
-use axum::http::{HeaderMap, Method, Request as HttpRequest};
-use axum::response::{IntoResponse as _, Response};
-use axum::routing::{MethodRouter, post};
+use axum::http::{HeaderMap, Method};
+use axum::response::IntoResponse as _;
 use rempart_api::dry_run::{
     DryRun, DryRunAnswer, DryRunReport, MAX_WRITES, PlannedRequest, RightsQuery, Verdict, Write,
 };
@@ -17,39 +12,19 @@ use rempart_api::{Kind, Urn, abridge, json};
 use rempart_model::{HostAction, message, preview_drain, preview_migration};
 use serde::de::DeserializeOwned;
 
-use super::cluster::method_not_allowed;
-use super::middleware::with_context;
+use super::middleware::{HttpRequest, HttpResult, RequestContext};
 use super::problem::ApiError;
 use super::route::{Route, RouteTarget};
-use super::{HttpSettings, body, caller, headers, read};
+use super::{body, caller, headers, operator, read};
 use crate::service::{self, Call, Caller, ServiceError};
 
-pub(super) fn writes() -> MethodRouter<Arc<HttpSettings>> {
-    post(answer_writes).fallback(|request| method_not_allowed(request, "POST"))
-}
-
-pub(super) fn permissions() -> MethodRouter<Arc<HttpSettings>> {
-    post(answer_permissions).fallback(|request| method_not_allowed(request, "POST"))
-}
-
-pub(super) fn moves() -> MethodRouter<Arc<HttpSettings>> {
-    post(answer_moves).fallback(|request| method_not_allowed(request, "POST"))
-}
-
-async fn answer_moves(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, settings.statuses, None, request, |context, request| async move {
-        let (head, body) = request.into_parts();
-        let caller = caller(settings, &context, &head.headers).await?;
-        if !caller.operates {
-            return Err(ApiError::Service(ServiceError::Forbidden));
-        }
-        let shape = r#"{"drain": {"host": "..."}} or {"migration": {"resource": "..."}}"#;
-        let request = parse(&read(&head.headers, body).await?, shape)?;
-        let run = settings.service.dry_run().await.map_err(ApiError::Service)?;
-        Ok(axum::Json(preview(run, &settings.service.region(), &caller, request)?).into_response())
-    })
-    .await
+pub(super) async fn answer_moves(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let (head, body) = request.into_parts();
+    let caller = operator(&context, &head.headers).await?;
+    let shape = r#"{"drain": {"host": "..."}} or {"migration": {"resource": "..."}}"#;
+    let request = parse(&read(&head.headers, body).await?, shape)?;
+    let run = context.settings.service.dry_run().await?;
+    Ok(axum::Json(preview(run, &context.settings.service.region(), &caller, request)?).into_response())
 }
 
 /// Makes the request on a copy of the state, where it is refused as the real one would be, and describes its effects.
@@ -65,14 +40,14 @@ fn preview(
                 .map_err(|error| ApiError::BadRequest(format!("host name: {error}").into()))?;
             let urn = Urn::global(Kind::Host, &host);
             let call = Call::Host { urn, if_unmodified_since: None, action: HostAction::Drain(fallback) };
-            run.write(caller, call).map_err(ApiError::Service)?;
+            run.write(caller, call)?;
             preview_drain(run.state(), &host)
         }
         MoveRequest::Migration(spec) => {
             let urn = Urn::global(Kind::Migration, &name_for("preview", uuid::Uuid::now_v7()));
             let mut call = RouteTarget::Item(urn.clone()).call(&Method::PUT)?;
             call.set_body(body::read_put(&urn, region, &serde_json::json!({ "spec": spec }), None)?.0);
-            run.write(caller, call).map_err(ApiError::Service)?;
+            run.write(caller, call)?;
             preview_migration(run.state(), &urn)
         }
     };
@@ -80,59 +55,48 @@ fn preview(
     preview.ok_or_else(|| ApiError::Service(ServiceError::Fault(missing())))
 }
 
-async fn answer_writes(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, settings.statuses, None, request, |context, request| async move {
-        let (head, body) = request.into_parts();
-        let caller = caller(settings, &context, &head.headers).await?;
-        let shape = r#"{"writes": [{"path": "/providers/...", "body": {...}}]}"#;
-        let DryRun { writes } = parse(&read(&head.headers, body).await?, shape)?;
-        check_count(writes.len(), "writes")?;
-        let mut run = settings.service.dry_run().await.map_err(ApiError::Service)?;
-        let region = settings.service.region();
-        let mut answers = Vec::with_capacity(writes.len());
-        for write in writes {
-            let mut unknown_fields = Vec::new();
-            let refused =
-                validate_write(&mut run, &region, (&caller, &head.headers), &write, &mut unknown_fields)
-                    .err();
-            let problem = refused.map(|failure| failure.into_problem(&write.path, settings.statuses));
-            answers.push(Verdict { path: abridge::value(&write.path).into_owned(), problem, unknown_fields });
-            // Yield to other requests.
-            tokio::task::consume_budget().await;
-        }
-        let mut report = DryRunReport::default();
-        report.answers = answers;
-        (report.warnings, report.warning_ids) =
-            run.warnings(&caller).iter().map(|warning| (warning.to_string(), warning.id())).unzip();
-        Ok(axum::Json(report).into_response())
-    })
-    .await
+pub(super) async fn answer_writes(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let settings = &context.settings;
+    let (head, body) = request.into_parts();
+    let caller = caller(&context, &head.headers).await?;
+    let shape = r#"{"writes": [{"path": "/providers/...", "body": {...}}]}"#;
+    let DryRun { writes } = parse(&read(&head.headers, body).await?, shape)?;
+    check_count(writes.len(), "writes")?;
+    let mut run = settings.service.dry_run().await?;
+    let region = settings.service.region();
+    let mut answers = Vec::with_capacity(writes.len());
+    for write in writes {
+        let mut unknown_fields = Vec::new();
+        let refused =
+            validate_write(&mut run, &region, (&caller, &head.headers), &write, &mut unknown_fields).err();
+        let problem = refused.map(|failure| failure.into_problem(&write.path, settings.statuses));
+        answers.push(Verdict { path: abridge::value(&write.path).into_owned(), problem, unknown_fields });
+        // Yield to other requests.
+        tokio::task::consume_budget().await;
+    }
+    let mut report = DryRunReport::default();
+    report.answers = answers;
+    (report.warnings, report.warning_ids) =
+        run.warnings(&caller).iter().map(|warning| (warning.to_string(), warning.id())).unzip();
+    Ok(axum::Json(report).into_response())
 }
 
-async fn answer_permissions(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    request: HttpRequest<Body>,
-) -> Response {
-    let settings = &*settings;
-    with_context(settings, settings.statuses, None, request, |context, request| async move {
-        let (head, body) = request.into_parts();
-        let caller = caller(settings, &context, &head.headers).await?;
-        let shape = r#"{"requests": [{"method": "DELETE", "path": "/providers/..."}]}"#;
-        let RightsQuery { requests } = parse(&read(&head.headers, body).await?, shape)?;
-        check_count(requests.len(), "requests")?;
-        let run = settings.service.dry_run().await.map_err(ApiError::Service)?;
-        let mut answers = Vec::with_capacity(requests.len());
-        for request in requests {
-            let refused = check_right(&run, &caller, &request).err();
-            let problem = refused.map(|failure| failure.into_problem(&request.path, settings.statuses));
-            let path = abridge::value(&request.path).into_owned();
-            answers.push(Verdict { path, problem, unknown_fields: Vec::new() });
-            tokio::task::yield_now().await;
-        }
-        Ok(axum::Json(DryRunAnswer { answers }).into_response())
-    })
-    .await
+pub(super) async fn answer_permissions(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let (head, body) = request.into_parts();
+    let caller = caller(&context, &head.headers).await?;
+    let shape = r#"{"requests": [{"method": "DELETE", "path": "/providers/..."}]}"#;
+    let RightsQuery { requests } = parse(&read(&head.headers, body).await?, shape)?;
+    check_count(requests.len(), "requests")?;
+    let run = context.settings.service.dry_run().await?;
+    let mut answers = Vec::with_capacity(requests.len());
+    for request in requests {
+        let refused = check_right(&run, &caller, &request).err();
+        let problem = refused.map(|failure| failure.into_problem(&request.path, context.settings.statuses));
+        let path = abridge::value(&request.path).into_owned();
+        answers.push(Verdict { path, problem, unknown_fields: Vec::new() });
+        tokio::task::yield_now().await;
+    }
+    Ok(axum::Json(DryRunAnswer { answers }).into_response())
 }
 
 fn parse<T: DeserializeOwned>(bytes: &[u8], shape: &str) -> Result<T, ApiError> {
@@ -204,7 +168,7 @@ fn validate_write(
         }
         // Permission errors take precedence over body errors, as in a real write.
         Err(failure) => {
-            run.check_right(caller, &call).map_err(ApiError::Service)?;
+            run.check_right(caller, &call)?;
             return Err(failure);
         }
     }

@@ -10,10 +10,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
-use axum::extract::State as Shared;
-use axum::http::{HeaderMap, Request as HttpRequest, StatusCode, header};
-use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::IntoResponse;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use rempart_api::events::{Current, Gone};
@@ -21,10 +19,9 @@ use rempart_api::{ProblemType, Urn};
 use rempart_model::{Message, message};
 use tokio::sync::watch;
 
-use super::cluster::method_not_allowed;
 use super::credential::Credential;
-use super::middleware::with_context;
-use super::problem::{ApiError, StatusTable};
+use super::middleware::{HttpRequest, HttpResult, RequestContext};
+use super::problem::ApiError;
 use super::query::decode;
 use super::session::SESSION;
 use super::{HttpSettings, caller};
@@ -76,11 +73,6 @@ impl Drop for WatchPermit {
     }
 }
 
-/// Serves the events path.
-pub(super) fn events() -> MethodRouter<Arc<HttpSettings>> {
-    get(begin).fallback(|request| method_not_allowed(request, "GET, HEAD"))
-}
-
 /// An open event stream.
 struct EventStream {
     settings: Arc<HttpSettings>,
@@ -91,34 +83,31 @@ struct EventStream {
     _permit: WatchPermit,
 }
 
-async fn begin(Shared(shared): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let (settings, owned_settings) = (&*shared, shared.clone());
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let headers = request.headers();
-        let caller = caller(settings, &context, headers).await?;
-        let watched = parse_watch(request.uri().query().unwrap_or_default(), headers)?;
-        let permit = settings.watches.take(&caller.subject)?;
-        let credential = Credential::from_headers(headers, context.reads, SESSION.name(settings))?;
-        let sending = EventStream {
-            settings: owned_settings,
-            watch: settings.service.watch(caller, watched).await.map_err(ApiError::Service)?,
-            stopping: settings.consoles.stopping(),
-            credential,
-            authenticated_at: Instant::now(),
-            _permit: permit,
-        };
-        let headers = [
-            (header::CONTENT_TYPE, "text/event-stream"),
-            (header::CACHE_CONTROL, "no-store"),
-            // A buffering proxy would deliver nothing.
-            (header::HeaderName::from_static("x-accel-buffering"), "no"),
-        ];
-        let events = futures_util::stream::unfold(sending, |mut sending| async move {
-            Some((Ok::<_, Infallible>(sending.next().await?), sending))
-        });
-        Ok((headers, Body::from_stream(events)).into_response())
-    })
-    .await
+pub(super) async fn begin(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let settings = &context.settings;
+    let headers = request.headers();
+    let caller = caller(&context, headers).await?;
+    let watched = parse_watch(request.uri().query().unwrap_or_default(), headers)?;
+    let permit = settings.watches.take(&caller.subject)?;
+    let credential = Credential::from_headers(headers, context.reads, SESSION.name(settings))?;
+    let sending = EventStream {
+        settings: settings.clone(),
+        watch: settings.service.watch(caller, watched).await?,
+        stopping: settings.consoles.stopping(),
+        credential,
+        authenticated_at: Instant::now(),
+        _permit: permit,
+    };
+    let headers = [
+        (header::CONTENT_TYPE, "text/event-stream"),
+        (header::CACHE_CONTROL, "no-store"),
+        // A buffering proxy would deliver nothing.
+        (header::HeaderName::from_static("x-accel-buffering"), "no"),
+    ];
+    let events = futures_util::stream::unfold(sending, |mut sending| async move {
+        Some((Ok::<_, Infallible>(sending.next().await?), sending))
+    });
+    Ok((headers, Body::from_stream(events)).into_response())
 }
 
 impl EventStream {

@@ -8,9 +8,7 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State as Shared};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
-use axum::routing::{MethodRouter, get};
 
-use super::cluster::method_not_allowed;
 use super::{HttpSettings, web_console};
 
 /// Redirects to [`INDEX`]; the manual's relative links need the trailing slash.
@@ -25,15 +23,11 @@ pub(super) const SECTION_FILE: &str = "/manual/{section}/{name}";
 const NOT_INSTALLED: &str =
     "The Debian package rempart-controller includes it. In a source checkout, run scripts/manual.";
 
-pub(super) fn root() -> MethodRouter<Arc<HttpSettings>> {
-    get(|| async { Redirect::permanent(INDEX) }).fallback(|request| method_not_allowed(request, "GET, HEAD"))
+pub(super) async fn redirect_to_index() -> Redirect {
+    Redirect::permanent(INDEX)
 }
 
-pub(super) fn file() -> MethodRouter<Arc<HttpSettings>> {
-    get(serve).fallback(|request| method_not_allowed(request, "GET, HEAD"))
-}
-
-async fn serve(
+pub(super) async fn serve(
     Shared(settings): Shared<Arc<HttpSettings>>,
     segments: Result<Path<Vec<String>>, PathRejection>,
     headers: HeaderMap,

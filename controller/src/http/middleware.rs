@@ -2,10 +2,12 @@
 
 use std::sync::{Arc, OnceLock};
 
-use axum::body::Body;
-use axum::http::{HeaderName, HeaderValue, Method, Request as HttpRequest, header};
+use axum::RequestExt as _;
+use axum::extract::Path;
+use axum::http::{HeaderName, HeaderValue, Method, header};
 use axum::response::Response;
 use rempart_api::assistant::USER_AGENT;
+use serde::de::DeserializeOwned;
 use tracing::Instrument as _;
 use uuid::Uuid;
 
@@ -17,9 +19,13 @@ use super::{HttpSettings, Interface};
 
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
+pub(super) type HttpRequest = axum::extract::Request;
+pub(super) type HttpResult = Result<Response, ApiError>;
+
 /// Context of one request. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct RequestContext {
+    pub(super) settings: Arc<HttpSettings>,
     pub(super) id: Uuid,
     /// The listener that received the request.
     pub(super) interface: Interface,
@@ -44,22 +50,31 @@ impl RequestContext {
     }
 }
 
+/// Returns the values of the placeholders in a static route's path.
+pub(super) async fn path_parameters<T: DeserializeOwned + Send + 'static>(
+    request: &mut HttpRequest,
+) -> Result<T, ApiError> {
+    let Path(values) = request.extract_parts().await.map_err(|_| ApiError::NoRoute("no such path".into()))?;
+    Ok(values)
+}
+
 /// Runs `answer` in the request's context. `form` is the route template, if the path is in the table of kinds.
 pub(super) async fn with_context<F>(
-    settings: &HttpSettings,
+    settings: &Arc<HttpSettings>,
     statuses: StatusTable,
     form: Option<RouteForm>,
-    request: HttpRequest<Body>,
-    answer: impl FnOnce(RequestContext, HttpRequest<Body>) -> F,
+    request: HttpRequest,
+    answer: impl FnOnce(RequestContext, HttpRequest) -> F,
 ) -> Response
 where
-    F: Future<Output = Result<Response, ApiError>>,
+    F: Future<Output = HttpResult>,
 {
     // The router sets this on every request; if it is missing, assume the least privileged interface.
     let interface = request.extensions().get().copied().unwrap_or(Interface::Tenants);
     let reads = matches!(*request.method(), Method::GET | Method::HEAD);
     let peer = request.extensions().get().map(|rempart_daemon::http::PeerAddress(address)| *address);
-    let context = RequestContext { id: Uuid::now_v7(), interface, reads, peer, subject: Arc::default() };
+    let (id, subject) = (Uuid::now_v7(), Arc::default());
+    let context = RequestContext { settings: settings.clone(), id, interface, reads, peer, subject };
     let (method, path) = (request.method().clone(), request.uri().path().to_owned());
     let for_assistant = is_for_assistant(&request);
     let measure = RequestTimer::begin(&method, form);
@@ -113,7 +128,7 @@ where
     response
 }
 
-fn is_for_assistant(request: &HttpRequest<Body>) -> bool {
+fn is_for_assistant(request: &HttpRequest) -> bool {
     let agent = request.headers().get(header::USER_AGENT);
     agent.is_some_and(|agent| agent.as_bytes().starts_with(USER_AGENT.as_bytes()))
 }

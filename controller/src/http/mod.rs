@@ -26,7 +26,6 @@ mod operate;
 mod orphans;
 mod problem;
 mod query;
-mod rate_limit;
 mod route;
 mod self_service;
 mod session;
@@ -44,7 +43,7 @@ use std::time::{Duration, Instant};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State as Shared;
-use axum::http::{HeaderMap, Method, Request as HttpRequest, StatusCode, header};
+use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use rempart_api::Kind;
 use rempart_api::action::InstanceAction;
@@ -60,10 +59,9 @@ use crate::service::{Call, Caller, Json, Reply, Request, Service, ServiceError, 
 pub use audit::{AssistantJournal, RefusalJournal};
 use credential::Credential;
 pub use events::WatchLimiter;
-use middleware::{RequestContext, with_context};
+use middleware::{HttpRequest, HttpResult, RequestContext, with_context};
 use problem::ApiError;
 pub use problem::StatusTable;
-pub use rate_limit::RateLimiter;
 use route::{Route, no_route};
 pub use self_service::SelfService;
 pub use upload::Uploads;
@@ -102,7 +100,7 @@ pub struct HttpSettings {
     /// Journal of assistant calls.
     pub assistant_calls: AssistantJournal,
     /// Per-caller rate limits.
-    pub rate_limiter: RateLimiter,
+    pub rate_limiter: parking_lot::Mutex<crate::rate_limit::RateLimiter>,
     /// Statuses for refusals.
     pub statuses: StatusTable,
     /// External base URL, without a trailing slash.
@@ -141,9 +139,8 @@ pub fn router(settings: Arc<HttpSettings>, interface: Interface) -> Router {
 
 /// Builds the routes of [`static_routes::TABLE`]; any other path is a resource path or unknown.
 fn routes(interface: Interface) -> Router<Arc<HttpSettings>> {
-    let fixed = static_routes::TABLE
-        .iter()
-        .fold(Router::new(), |router, row| router.route(row.path, (row.handler)()));
+    let fixed =
+        static_routes::TABLE.iter().fold(Router::new(), |router, row| router.route(row.path, row.router()));
     fixed
         .fallback(resource)
         .layer(axum::Extension(interface))
@@ -154,14 +151,14 @@ fn panicked(_: Box<dyn std::any::Any + Send>) -> Response {
     ApiError::internal().into_response("/", StatusTable::default())
 }
 
-async fn resource(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
+async fn resource(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest) -> Response {
     let route = Route::parse(request.uri().path());
     if route.is_none() && web_console::is_visit(&request) {
         return web_console::serve_index(&settings, request.headers()).await;
     }
     let form = route.as_ref().map(|route| route.target.form());
     let mut response = with_context(&settings, settings.statuses, form, request, |context, request| {
-        answer(&settings, context, route, request)
+        answer(context, route, request)
     })
     .await;
     if response.status() != StatusCode::UNAUTHORIZED {
@@ -171,15 +168,11 @@ async fn resource(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequ
     response
 }
 
-async fn answer(
-    settings: &HttpSettings,
-    context: RequestContext,
-    route: Option<Route>,
-    request: HttpRequest<Body>,
-) -> Result<Response, ApiError> {
+async fn answer(context: RequestContext, route: Option<Route>, request: HttpRequest) -> HttpResult {
+    let settings = &context.settings;
     let id = context.id;
     let (head, body) = request.into_parts();
-    let caller = caller(settings, &context, &head.headers).await?;
+    let caller = caller(&context, &head.headers).await?;
     let route = route.ok_or_else(no_route)?;
     let is_operators = route.is_operators();
     let Route { target, alias, is_shared_tenant_by_alias } = route;
@@ -261,7 +254,7 @@ async fn answer(
     let request = Request { trace, alias, ..Request::new(id, caller, call) };
     let put = head.method == Method::PUT;
     if may_be_stale && !request.call.is_write() {
-        let (index, reply) = settings.service.read_stale(&request).await.map_err(ApiError::Service)?;
+        let (index, reply) = settings.service.read_stale(&request).await?;
         let answer = match reply {
             Reply::Resource { view: text, .. } | Reply::List(text) | Reply::Document(text) => {
                 json(text).into_response()
@@ -273,7 +266,7 @@ async fn answer(
         return Ok(([(APPLIED_INDEX, index.to_string())], answer).into_response());
     }
     let is_write = request.call.is_write();
-    let reply = settings.service.call(request).await.map_err(ApiError::Service)?;
+    let reply = settings.service.call(request).await?;
     let answer = match reply {
         Reply::Resource { created, view } if put && created => {
             let location = format!("{}{}", settings.public_url, head.uri.path().trim_end_matches('/'));
@@ -294,14 +287,16 @@ fn json(text: Json) -> impl IntoResponse {
 }
 
 /// Authenticates the request and returns its caller.
-async fn caller(
-    settings: &HttpSettings,
-    context: &RequestContext,
-    headers: &HeaderMap,
-) -> Result<Caller, ApiError> {
-    let caller = caller_of(settings, context, &authenticate(settings, context, headers).await?);
+async fn caller(context: &RequestContext, headers: &HeaderMap) -> Result<Caller, ApiError> {
+    let caller = caller_of(context, &authenticate(context, headers).await?);
     check_served(context, &caller)?;
     Ok(caller)
+}
+
+/// Like [`caller`], and refuses everyone but operators.
+async fn operator(context: &RequestContext, headers: &HeaderMap) -> Result<Caller, ApiError> {
+    let caller = caller(context, headers).await?;
+    if caller.operates { Ok(caller) } else { Err(ServiceError::Forbidden.into()) }
 }
 
 /// Refuses non-operators on the operator listener.
@@ -313,33 +308,28 @@ fn check_served(context: &RequestContext, caller: &Caller) -> Result<(), ApiErro
 }
 
 /// Authenticates a request by token or session cookie, and applies the rate limit.
-async fn authenticate(
-    settings: &HttpSettings,
-    context: &RequestContext,
-    headers: &HeaderMap,
-) -> Result<Principal, ApiError> {
+async fn authenticate(context: &RequestContext, headers: &HeaderMap) -> Result<Principal, ApiError> {
+    let settings = &context.settings;
     let credential = Credential::from_headers(headers, context.reads, session::SESSION.name(settings))?;
     let proven = credential.authenticate(&settings.authenticator).await.map_err(ApiError::Unauthenticated)?;
     context.set_subject(&proven.subject);
-    settings.rate_limiter.acquire(&proven.subject, Instant::now()).map_err(ApiError::TooOften)?;
+    settings.rate_limiter.lock().acquire(&proven.subject, Instant::now()).map_err(ApiError::TooOften)?;
     session::check_not_ended(settings, &credential, &proven).await?;
     Ok(proven)
 }
 
 /// Builds the caller; operator status depends on the listener.
-fn caller_of(settings: &HttpSettings, context: &RequestContext, proven: &Principal) -> Caller {
-    let operates = settings.service.is_operator(&proven.subject) && context.interface != Interface::Tenants;
+fn caller_of(context: &RequestContext, proven: &Principal) -> Caller {
+    let operates =
+        context.settings.service.is_operator(&proven.subject) && context.interface != Interface::Tenants;
     Caller { subject: proven.subject.to_string(), proof: proven.proof.clone(), operates }
 }
 
 /// Makes the call that the current request stands for. A request has only one, because the log answers a repeated id from its record.
-async fn call_as(
-    settings: &HttpSettings,
-    context: &RequestContext,
-    caller: Caller,
-    call: Call,
-) -> Result<Reply, ApiError> {
-    Box::pin(settings.service.call(Request::new(context.id, caller, call))).await.map_err(ApiError::Service)
+async fn call_as(context: &RequestContext, caller: Caller, call: Call) -> Result<Reply, ApiError> {
+    Box::pin(context.settings.service.call(Request::new(context.id, caller, call)))
+        .await
+        .map_err(ApiError::Service)
 }
 
 /// Responds with a body that holds a secret, or that is valid only for this caller.
@@ -356,7 +346,7 @@ async fn permissions_first<T>(
     parsed: Result<T, ApiError>,
 ) -> Result<T, ApiError> {
     if parsed.is_err() {
-        service.check_right(id, caller.clone(), call.clone()).await.map_err(ApiError::Service)?;
+        service.check_right(id, caller.clone(), call.clone()).await?;
     }
     parsed
 }

@@ -407,8 +407,8 @@ fn add_others(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
     }
     orphans::add(paths, schemas);
     upload::add(paths, &json!(content));
-    for row in static_routes::TABLE {
-        for (_, access) in row.methods {
+    for row in static_routes::TABLE.iter() {
+        for (_, access) in &row.methods {
             if let Access::Public { summary, content_type: content } = access {
                 paths.insert(row.path.to_owned(), public(summary, content));
             }

@@ -1,21 +1,17 @@
 //! Operator views: installation status, placements and the audit trail. A tenant's administrators can read the audit entries about
 //! its resources.
 
-use std::sync::Arc;
+use std::collections::HashMap;
 
-use axum::body::Body;
-use axum::extract::{Path, Query, State as Shared};
-use axum::http::{Request as HttpRequest, Uri};
-use axum::response::{IntoResponse as _, Response};
-use axum::routing::{MethodRouter, get};
+use axum::extract::Query;
+use axum::http::Uri;
+use axum::response::IntoResponse as _;
 use rempart_model::canonical_tenant;
 use serde::de::DeserializeOwned;
 
-use super::cluster::method_not_allowed;
-use super::middleware::with_context;
-use super::problem::{ApiError, StatusTable};
-use super::{HttpSettings, caller, json};
-use crate::service::ServiceError;
+use super::middleware::{HttpRequest, HttpResult, RequestContext, path_parameters};
+use super::problem::ApiError;
+use super::{caller, json, operator};
 
 /// Path of the installation status.
 pub(super) const STATUS: &str = "/providers/rempart.cluster/v1/status";
@@ -26,82 +22,36 @@ pub(super) const AUDIT: &str = "/providers/rempart.audit/v1/entries";
 /// Path of a tenant's audit trail.
 pub(super) const TENANT_AUDIT: &str = "/providers/rempart.audit/v1/tenants/{tenant}/entries";
 
-pub(super) fn status() -> MethodRouter<Arc<HttpSettings>> {
-    get(show_status).fallback(|request| method_not_allowed(request, "GET"))
-}
-
-pub(super) fn placements() -> MethodRouter<Arc<HttpSettings>> {
-    get(list_placements).fallback(|request| method_not_allowed(request, "GET"))
-}
-
-pub(super) fn audit() -> MethodRouter<Arc<HttpSettings>> {
-    get(read_all).fallback(|request| method_not_allowed(request, "GET"))
-}
-
-pub(super) fn tenant_audit() -> MethodRouter<Arc<HttpSettings>> {
-    get(read_tenants).fallback(|request| method_not_allowed(request, "GET"))
-}
-
 /// Parses the query, ignoring unknown parameters as everywhere.
 pub(super) fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, ApiError> {
     let read = Query::try_from_uri(uri).map(|Query(read)| read);
     read.map_err(|error| ApiError::BadRequest(format!("invalid query: {}", error.body_text()).into()))
 }
 
-async fn show_status(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let caller = caller(settings, &context, request.headers()).await?;
-        if !caller.operates {
-            return Err(ApiError::Service(ServiceError::Forbidden));
-        }
-        let status = Box::pin(settings.service.installation(context.id, caller)).await;
-        Ok(axum::Json(status.map_err(ApiError::Service)?).into_response())
-    })
-    .await
+pub(super) async fn show_status(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let caller = operator(&context, request.headers()).await?;
+    let status = Box::pin(context.settings.service.installation(context.id, caller)).await;
+    Ok(axum::Json(status?).into_response())
 }
 
-async fn list_placements(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    request: HttpRequest<Body>,
-) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let caller = caller(settings, &context, request.headers()).await?;
-        if !caller.operates {
-            return Err(ApiError::Service(ServiceError::Forbidden));
-        }
-        let query = parameters(request.uri())?;
-        let found = settings.service.placements(&caller, &query).await;
-        Ok(json(found.map_err(ApiError::Service)?).into_response())
-    })
-    .await
+pub(super) async fn list_placements(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let caller = operator(&context, request.headers()).await?;
+    let query = parameters(request.uri())?;
+    let found = context.settings.service.placements(&caller, &query).await;
+    Ok(json(found?).into_response())
 }
 
-async fn read_all(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    read_audit(&settings, None, request).await
-}
-
-async fn read_tenants(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    Path(tenant): Path<String>,
-    request: HttpRequest<Body>,
-) -> Response {
-    read_audit(&settings, Some(tenant), request).await
-}
-
-async fn read_audit(settings: &HttpSettings, tenant: Option<String>, request: HttpRequest<Body>) -> Response {
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let caller = caller(settings, &context, request.headers()).await?;
-        let tenant = tenant.as_deref().map(canonical_tenant);
-        let synced = match tenant {
-            Some(tenant) => settings.service.sync_as_administrator(&caller, tenant).await,
-            None => settings.service.sync_as_operator(&caller).await,
-        };
-        let index = synced.map_err(ApiError::Service)?.applied_index();
-        let query = parameters(request.uri())?;
-        let page = settings.audit_trail.read(index, tenant, &query).await;
-        Ok(axum::Json(page.map_err(ApiError::Service)?).into_response())
-    })
-    .await
+pub(super) async fn read_audit(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let settings = &context.settings;
+    let path: HashMap<String, String> = path_parameters(&mut request).await?;
+    let caller = caller(&context, request.headers()).await?;
+    let tenant = path.get("tenant").map(|tenant| canonical_tenant(tenant));
+    let synced = match tenant {
+        Some(tenant) => settings.service.sync_as_administrator(&caller, tenant).await,
+        None => settings.service.sync_as_operator(&caller).await,
+    };
+    let index = synced?.applied_index();
+    let query = parameters(request.uri())?;
+    let page = settings.audit_trail.read(index, tenant, &query).await;
+    Ok(axum::Json(page?).into_response())
 }

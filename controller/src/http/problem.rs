@@ -57,6 +57,12 @@ pub(super) enum ApiError {
     Service(ServiceError),
 }
 
+impl From<ServiceError> for ApiError {
+    fn from(error: ServiceError) -> ApiError {
+        ApiError::Service(error)
+    }
+}
+
 impl ApiError {
     pub(super) fn internal() -> ApiError {
         ApiError::Service(ServiceError::Fault(Fault::Internal("panic".to_owned())))

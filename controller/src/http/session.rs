@@ -7,40 +7,24 @@ mod device;
 pub(super) mod list;
 pub(super) mod logins;
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::extract::State as Shared;
-use axum::http::{HeaderMap, HeaderName, Request as HttpRequest, StatusCode, header};
-use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get, post};
+use axum::http::{HeaderMap, HeaderName, StatusCode, header};
+use axum::response::IntoResponse;
 use rempart_api::session::{Session, SessionClient, SessionSpec, SignIn, SignInIssuer, SignInLink};
 use rempart_api::{Kind, ProblemSource, ProblemType, Timestamp, Urn};
 use rempart_model::{ClusterVersion, NewSession, RefusalClass, SessionCommand, TokenUse, message};
 use uuid::Uuid;
 
-use super::cluster::method_not_allowed;
 use super::credential::{Credential, check_same_origin, cookie_value};
-use super::middleware::{RequestContext, with_context};
-use super::problem::{ApiError, StatusTable};
+use super::middleware::{HttpRequest, HttpResult, RequestContext};
+use super::problem::ApiError;
 use super::{HttpSettings, Interface, authenticate, call_as, caller_of, check_served, read, uncached};
 use crate::auth::{AuthError, Principal, Proof, unix_s};
 use crate::service::{Call, Caller, ServiceError};
 
 /// The time for which a GET of the session waits for the leader. Then the local state answers, so that the console opens during an outage.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
-
-pub(super) fn session() -> MethodRouter<Arc<HttpSettings>> {
-    get(show)
-        .post(sign_in)
-        .delete(sign_out)
-        .fallback(|request| method_not_allowed(request, "GET, POST, DELETE"))
-}
-
-pub(super) fn links() -> MethodRouter<Arc<HttpSettings>> {
-    post(link).fallback(|request| method_not_allowed(request, "POST"))
-}
 
 /// A cookie of ours.
 pub(super) struct Cookie {
@@ -85,26 +69,22 @@ pub(super) fn now() -> Timestamp {
     timestamp(unix_s())
 }
 
-async fn show(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let view = match authenticate(settings, &context, request.headers()).await {
-            Ok(proven) => signed_in(settings, &context, &proven).await,
-            Err(ApiError::Unauthenticated(_)) => None,
-            Err(failure) => return Err(failure),
-        };
-        let issuers = settings.authenticator.sign_in_issuers();
-        let to_view =
-            |(prefix, title): (&str, &str)| SignInIssuer { prefix: prefix.into(), title: title.into() };
-        let view = view.unwrap_or_else(|| Session::SignedOut { issuers: issuers.map(to_view).collect() });
-        Ok(uncached(view))
-    })
-    .await
+pub(super) async fn show(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let view = match authenticate(&context, request.headers()).await {
+        Ok(proven) => signed_in(&context, &proven).await,
+        Err(ApiError::Unauthenticated(_)) => None,
+        Err(failure) => return Err(failure),
+    };
+    let issuers = context.settings.authenticator.sign_in_issuers();
+    let to_view = |(prefix, title): (&str, &str)| SignInIssuer { prefix: prefix.into(), title: title.into() };
+    let view = view.unwrap_or_else(|| Session::SignedOut { issuers: issuers.map(to_view).collect() });
+    Ok(uncached(view))
 }
 
 /// Returns the signed-in user's session, unless their credential was revoked.
-async fn signed_in(settings: &HttpSettings, context: &RequestContext, proven: &Principal) -> Option<Session> {
-    let caller = caller_of(settings, context, proven);
+async fn signed_in(context: &RequestContext, proven: &Principal) -> Option<Session> {
+    let settings = &context.settings;
+    let caller = caller_of(context, proven);
     let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, settings.service.state_for_sign_in()).await;
     settings.service.reauthorise(&caller, &Call::Get { urn: region(settings) }).ok()?;
     Some(view(settings, caller, proven.expires_unix_s).await)
@@ -123,38 +103,34 @@ pub(super) fn region(settings: &HttpSettings) -> Urn {
     Urn::global(Kind::Region, &settings.service.region())
 }
 
-async fn sign_in(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let (head, body) = request.into_parts();
-        let bytes = read(&head.headers, body).await?;
-        let SignIn { link } = serde_json::from_slice(&bytes).map_err(|error| {
-            let at = ProblemSource { pointer: "/link".to_owned(), parameter: String::new() };
-            ApiError::Malformed(vec![at], format!("the body must be {{\"link\": \"...\"}}: {error}").into())
-        })?;
-        // Prevents login CSRF: another site could sign the user in to the attacker's account.
-        check_same_origin(&head.headers, false)?;
-        let link = settings.authenticator.verify_link(&link).map_err(ApiError::Unauthenticated)?;
-        let principal = link.principal;
-        context.set_subject(&principal.subject);
-        let token = TokenUse { id: link.id, expires_at: timestamp(link.expires_unix_s) };
-        match begin(settings, &context, &head.headers, &principal, SignInMethod::Link(token)).await {
-            Ok((cookie, expires_unix_s)) => {
-                let view = view(settings, caller_of(settings, &context, &principal), expires_unix_s).await;
-                Ok(([cookie], uncached(view)).into_response())
-            }
-            Err(ApiError::Service(ServiceError::Refused(refusal))) => {
-                let why = message!(
-                    "auth.link-rejected",
-                    "this sign-in link is not valid: {} (`rempart web`)",
-                    refusal.detail
-                );
-                Err(ApiError::Custom(StatusCode::CONFLICT, ProblemType::ResourceConflict, why))
-            }
-            Err(error) => Err(error),
+pub(super) async fn sign_in(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let (head, body) = request.into_parts();
+    let bytes = read(&head.headers, body).await?;
+    let SignIn { link } = serde_json::from_slice(&bytes).map_err(|error| {
+        let at = ProblemSource { pointer: "/link".to_owned(), parameter: String::new() };
+        ApiError::Malformed(vec![at], format!("the body must be {{\"link\": \"...\"}}: {error}").into())
+    })?;
+    // Prevents login CSRF: another site could sign the user in to the attacker's account.
+    check_same_origin(&head.headers, false)?;
+    let link = context.settings.authenticator.verify_link(&link).map_err(ApiError::Unauthenticated)?;
+    let principal = link.principal;
+    context.set_subject(&principal.subject);
+    let token = TokenUse { id: link.id, expires_at: timestamp(link.expires_unix_s) };
+    match begin(&context, &head.headers, &principal, SignInMethod::Link(token)).await {
+        Ok((cookie, expires_unix_s)) => {
+            let view = view(&context.settings, caller_of(&context, &principal), expires_unix_s).await;
+            Ok(([cookie], uncached(view)).into_response())
         }
-    })
-    .await
+        Err(ApiError::Service(ServiceError::Refused(refusal))) => {
+            let why = message!(
+                "auth.link-rejected",
+                "this sign-in link is not valid: {} (`rempart web`)",
+                refusal.detail
+            );
+            Err(ApiError::Custom(StatusCode::CONFLICT, ProblemType::ResourceConflict, why))
+        }
+        Err(error) => Err(error),
+    }
 }
 
 /// The way in which a browser signs in.
@@ -167,18 +143,18 @@ pub(super) enum SignInMethod {
 
 /// Starts the session of a browser. Returns its cookie and its expiry in Unix seconds.
 pub(super) async fn begin(
-    settings: &HttpSettings,
     context: &RequestContext,
     headers: &HeaderMap,
     principal: &Principal,
     method: SignInMethod,
 ) -> Result<((HeaderName, String), u64), ApiError> {
+    let settings = &context.settings;
     let (token, is_direct) = match method {
         SignInMethod::Link(token) => (Some(token), false),
         SignInMethod::Direct(token) => (token, true),
     };
     let (mut session, caller) =
-        (principal.for_session(settings.session_lifetime), caller_of(settings, context, principal));
+        (principal.for_session(settings.session_lifetime), caller_of(context, principal));
     if records_sessions(settings) {
         let spec = SessionSpec {
             subject: caller.subject.clone(),
@@ -192,10 +168,9 @@ pub(super) async fn begin(
         let proof = std::mem::replace(&mut session.proof, Proof::Session { id });
         let start =
             SessionCommand::Start(Box::new(NewSession { id, spec, proof, is_direct, token, replaces }));
-        call_as(settings, context, caller, Call::Session(region(settings), start)).await?;
+        call_as(context, caller, Call::Session(region(settings), start)).await?;
     } else if let Some(link) = token {
-        call_as(settings, context, caller, Call::SignIn { region: region(settings), link, purpose: None })
-            .await?;
+        call_as(context, caller, Call::SignIn { region: region(settings), link, purpose: None }).await?;
     }
     let (signed, expires_unix_s) = settings.authenticator.issue_session(&session).map_err(not_signed)?;
     tracing::info!(request_id = %context.id, subject = &*principal.subject, "signed in to the web console");
@@ -204,14 +179,13 @@ pub(super) async fn begin(
 
 /// Uses up a one-time token through the log, beside the request's own call.
 pub(super) async fn redeem(
-    settings: &HttpSettings,
     context: &RequestContext,
     caller: Caller,
     purpose: &str,
     link: TokenUse,
 ) -> Result<(), ApiError> {
-    let call = Call::SignIn { region: region(settings), link, purpose: Some(purpose.to_owned()) };
-    call_as(settings, &context.for_further_write(), caller, call).await.map(drop)
+    let call = Call::SignIn { region: region(&context.settings), link, purpose: Some(purpose.to_owned()) };
+    call_as(&context.for_further_write(), caller, call).await.map(drop)
 }
 
 fn not_signed(error: impl std::fmt::Display) -> ApiError {
@@ -235,9 +209,7 @@ pub(super) async fn check_not_ended(
 ) -> Result<(), ApiError> {
     let holds = match (&proven.proof, credential) {
         (Proof::Session { .. }, _) => {
-            Box::pin(settings.service.knows_session(&proven.subject, &proven.proof))
-                .await
-                .map_err(ApiError::Service)?
+            Box::pin(settings.service.knows_session(&proven.subject, &proven.proof)).await?
         }
         (_, Credential::Session(_)) => !records_sessions(settings),
         (_, Credential::Header(_)) => true,
@@ -249,52 +221,45 @@ pub(super) async fn check_not_ended(
     }
 }
 
-async fn sign_out(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        // The rate limit does not apply, or whoever has stolen the session could keep its user from ending it.
-        let credential = Credential::from_headers(request.headers(), false, SESSION.name(settings))?;
-        if let Ok(proven) = credential.authenticate(&settings.authenticator).await
-            && let Some(id) = proven.proof.session_id()
-        {
-            context.set_subject(&proven.subject);
-            let call = Call::Session(region(settings), SessionCommand::End(id));
-            match call_as(settings, &context, caller_of(settings, &context, &proven), call).await {
-                Ok(_) | Err(ApiError::Service(ServiceError::Revoked)) => {}
-                Err(ApiError::Service(ServiceError::Refused(refusal)))
-                    if refusal.class == RefusalClass::NotFound => {}
-                // The browser keeps its cookie, so that the user can try again.
-                Err(error) => return Err(error),
-            }
+pub(super) async fn sign_out(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let settings = &context.settings;
+    // The rate limit does not apply, or whoever has stolen the session could keep its user from ending it.
+    let credential = Credential::from_headers(request.headers(), false, SESSION.name(settings))?;
+    if let Ok(proven) = credential.authenticate(&settings.authenticator).await
+        && let Some(id) = proven.proof.session_id()
+    {
+        context.set_subject(&proven.subject);
+        let call = Call::Session(region(settings), SessionCommand::End(id));
+        match call_as(&context, caller_of(&context, &proven), call).await {
+            Ok(_) | Err(ApiError::Service(ServiceError::Revoked)) => {}
+            Err(ApiError::Service(ServiceError::Refused(refusal)))
+                if refusal.class == RefusalClass::NotFound => {}
+            // The browser keeps its cookie, so that the user can try again.
+            Err(error) => return Err(error),
         }
-        Ok((StatusCode::NO_CONTENT, [SESSION.set(settings, "", 0)]).into_response())
-    })
-    .await
+    }
+    Ok((StatusCode::NO_CONTENT, [SESSION.set(settings, "", 0)]).into_response())
 }
 
 /// Returns the address of the web console for the client of a request.
-fn console_url(settings: &HttpSettings, context: &RequestContext, headers: &HeaderMap) -> String {
+fn console_url(context: &RequestContext, headers: &HeaderMap) -> String {
     match (context.interface, headers.get(header::HOST).and_then(|host| host.to_str().ok())) {
         // The operator listener has its own address, which this request used.
         (Interface::Operators, Some(host)) => {
-            format!("{}://{host}", if is_https(&settings.public_url) { "https" } else { "http" })
+            format!("{}://{host}", if is_https(&context.settings.public_url) { "https" } else { "http" })
         }
-        _ => settings.public_url.clone(),
+        _ => context.settings.public_url.clone(),
     }
 }
 
-async fn link(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let proven = authenticate(settings, &context, request.headers()).await?;
-        let caller = caller_of(settings, &context, &proven);
-        check_served(&context, &caller)?;
-        settings.service.state_for(&caller).await.map_err(ApiError::Service)?;
-        let (link, expires_unix_s) = settings.authenticator.issue_link(&proven).map_err(not_signed)?;
-        let base = console_url(settings, &context, request.headers());
-        let access =
-            SignInLink { url: format!("{base}/sign-in#link={link}"), expires_at: timestamp(expires_unix_s) };
-        Ok((StatusCode::CREATED, uncached(access)).into_response())
-    })
-    .await
+pub(super) async fn link(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let proven = authenticate(&context, request.headers()).await?;
+    let caller = caller_of(&context, &proven);
+    check_served(&context, &caller)?;
+    context.settings.service.state_for(&caller).await?;
+    let (link, expires_unix_s) = context.settings.authenticator.issue_link(&proven).map_err(not_signed)?;
+    let base = console_url(&context, request.headers());
+    let access =
+        SignInLink { url: format!("{base}/sign-in#link={link}"), expires_at: timestamp(expires_unix_s) };
+    Ok((StatusCode::CREATED, uncached(access)).into_response())
 }

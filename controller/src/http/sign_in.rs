@@ -1,19 +1,13 @@
 //! Sign-in through an identity provider: the redirect there, and the callback that starts a session. Errors are shown as pages,
 //! since a person reads them.
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::{Path, Query, State as Shared};
-use axum::http::{HeaderValue, Request as HttpRequest, StatusCode, Uri, header};
+use axum::extract::Query;
+use axum::http::{HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get};
 use serde::Deserialize;
 
-use super::cluster::method_not_allowed;
 use super::credential::cookie_value;
-use super::middleware::with_context;
-use super::problem::StatusTable;
+use super::middleware::{HttpRequest, HttpResult, RequestContext, path_parameters};
 use super::session::{SIGN_IN, SignInMethod, begin};
 use super::web_console::not_signed_in;
 use super::{HttpSettings, caller_of};
@@ -26,14 +20,6 @@ pub(super) const CALLBACK_PATH: &str = "/session/callback";
 
 /// Default destination after sign-in.
 const HOME: &str = "/";
-
-pub(super) fn begin_route() -> MethodRouter<Arc<HttpSettings>> {
-    get(redirect_to_provider).fallback(|request| method_not_allowed(request, "GET, HEAD"))
-}
-
-pub(super) fn callback_route() -> MethodRouter<Arc<HttpSettings>> {
-    get(handle_callback).fallback(|request| method_not_allowed(request, "GET, HEAD"))
-}
 
 #[derive(Default, Deserialize)]
 struct SignInQuery {
@@ -57,67 +43,52 @@ fn redirect_uri(settings: &HttpSettings) -> String {
     format!("{}{CALLBACK_PATH}", settings.public_url)
 }
 
-async fn redirect_to_provider(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    Path(prefix): Path<String>,
-    request: HttpRequest<Body>,
-) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |_, request| async move {
-        let next = local_destination(query::<SignInQuery>(request.uri()).next);
-        let started = settings.authenticator.begin_sign_in(&prefix, &redirect_uri(settings), &next);
-        Ok(match started {
-            Ok(started) => {
-                let cookie = SIGN_IN.set(settings, &started.attempt, ATTEMPT_LIFETIME.as_secs());
-                redirect(settings, &started.url, [cookie]).await
-            }
-            Err(why) => not_signed_in(settings, &why).await,
-        })
+pub(super) async fn redirect_to_provider(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let settings = &context.settings;
+    let prefix: String = path_parameters(&mut request).await?;
+    let next = local_destination(query::<SignInQuery>(request.uri()).next);
+    let started = settings.authenticator.begin_sign_in(&prefix, &redirect_uri(settings), &next);
+    Ok(match started {
+        Ok(started) => {
+            let cookie = SIGN_IN.set(settings, &started.attempt, ATTEMPT_LIFETIME.as_secs());
+            redirect(settings, &started.url, [cookie]).await
+        }
+        Err(why) => not_signed_in(settings, &why).await,
     })
-    .await
 }
 
-async fn handle_callback(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    request: HttpRequest<Body>,
-) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let attempt = cookie_value(request.headers(), SIGN_IN.name(settings));
-        let returned: CallbackParams = query(request.uri());
-        let finished =
-            settings.authenticator.finish_sign_in(attempt, returned, &redirect_uri(settings)).await;
-        let user = match finished {
-            Ok(user) => user,
-            Err(why) => return Ok(not_signed_in(settings, &why).await),
-        };
-        context.set_subject(&user.principal.subject);
-        if let Some(quota) = settings.self_service.quota_for(&user.principal.subject) {
-            let caller = caller_of(settings, &context, &user.principal);
-            // Sign-in succeeds even without a tenant; the web console then shows whom to ask.
-            match settings.service.create_tenant(&caller, &user.names, quota).await {
-                Ok(Some(tenant)) => {
-                    tracing::info!(subject = caller.subject, tenant, "created a self-service tenant")
-                }
-                Ok(None) => {}
-                Err(error) => {
-                    tracing::warn!(subject = caller.subject, %error, "failed to create a self-service tenant")
-                }
+pub(super) async fn handle_callback(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let settings = &context.settings;
+    let attempt = cookie_value(request.headers(), SIGN_IN.name(settings));
+    let returned: CallbackParams = query(request.uri());
+    let finished = settings.authenticator.finish_sign_in(attempt, returned, &redirect_uri(settings)).await;
+    let user = match finished {
+        Ok(user) => user,
+        Err(why) => return Ok(not_signed_in(settings, &why).await),
+    };
+    context.set_subject(&user.principal.subject);
+    if let Some(quota) = settings.self_service.quota_for(&user.principal.subject) {
+        let caller = caller_of(&context, &user.principal);
+        // Sign-in succeeds even without a tenant; the web console then shows whom to ask.
+        match settings.service.create_tenant(&caller, &user.names, quota).await {
+            Ok(Some(tenant)) => {
+                tracing::info!(subject = caller.subject, tenant, "created a self-service tenant")
+            }
+            Ok(None) => {}
+            Err(error) => {
+                tracing::warn!(subject = caller.subject, %error, "failed to create a self-service tenant")
             }
         }
-        let headers = request.headers();
-        let Ok((session, _)) =
-            begin(settings, &context, headers, &user.principal, SignInMethod::Direct(None)).await
-        else {
-            return Ok(not_signed_in(
-                settings,
-                "The controllers could not start your session. Try again in a minute.",
-            )
-            .await);
-        };
-        Ok(redirect(settings, &user.next, [session, SIGN_IN.set(settings, "", 0)]).await)
-    })
-    .await
+    }
+    let headers = request.headers();
+    let Ok((session, _)) = begin(&context, headers, &user.principal, SignInMethod::Direct(None)).await else {
+        return Ok(not_signed_in(
+            settings,
+            "The controllers could not start your session. Try again in a minute.",
+        )
+        .await);
+    };
+    Ok(redirect(settings, &user.next, [session, SIGN_IN.set(settings, "", 0)]).await)
 }
 
 async fn redirect<const N: usize>(

@@ -3,19 +3,24 @@
 //! Invariants: the router is built only from [`TABLE`] (`tests`), the OpenAPI document contains every entry, and the permissions
 //! test (`tests/tests/routes`) follows that document. So a path that is not classified here is not served.
 
-use std::sync::Arc;
+mod builder;
+
+use std::sync::{Arc, LazyLock};
 
 use axum::extract::State as Shared;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get};
-use rempart_api::Provider;
 use rempart_api::region::{Discovery, Endpoint};
+use rempart_api::{self as api, Provider};
 
+use super::session::logins;
+use super::users::{ceremonies, confirmation, invitations, members};
 use super::{
-    HttpSettings, assistant, backup, cluster, console, docs, download, dry_run, events, manual, openapi,
-    operate, session, sign_in, users, web_console, workflow,
+    HttpSettings, assistant, backup, cluster, console, distributions, docs, download, dry_run, events,
+    fleet_network, instance_metrics, manual, openapi, operate, session, sign_in, users, web_console,
+    workflow,
 };
+use builder::{StaticRoute, at, public};
 
 /// The access rule of a method on a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,270 +52,95 @@ pub(super) enum Access {
     Operators,
 }
 
-/// A path and its handler.
-pub(super) struct StaticRoute {
-    pub(super) path: &'static str,
-    /// The supported methods, with their access rules.
-    pub(super) methods: &'static [(&'static str, Access)],
-    pub(super) handler: fn() -> MethodRouter<Arc<HttpSettings>>,
-}
-
 const JSON: &str = "application/json";
 
-const fn public_access(summary: &'static str, content: &'static str) -> Access {
-    Access::Public { summary, content_type: content }
-}
-
 /// All static routes.
-pub(super) const TABLE: &[StaticRoute] = &[
-    StaticRoute {
-        path: "/.wellknown/secapi",
-        methods: &[("get", public_access("Discover the global providers", JSON))],
-        handler: || public(get(well_known)),
-    },
-    StaticRoute {
-        path: "/.well-known/secapi",
-        methods: &[(
-            "get",
-            public_access("Discover the global providers, at the registered path (RFC 8615)", JSON),
-        )],
-        handler: || public(get(well_known)),
-    },
-    StaticRoute {
-        path: "/healthz",
-        methods: &[("get", public_access("Liveness check", "text/plain"))],
-        handler: || public(get(|| async { "ok\n" })),
-    },
-    StaticRoute {
-        path: "/readyz",
-        methods: &[("get", public_access("Readiness check", "text/plain"))],
-        handler: || public(get(readiness)),
-    },
-    StaticRoute {
-        path: "/openapi.json",
-        methods: &[("get", public_access("This OpenAPI document", JSON))],
-        handler: || public(get(openapi_document)),
-    },
-    StaticRoute {
-        path: "/docs",
-        methods: &[("get", public_access("This OpenAPI document, as HTML", "text/html"))],
-        handler: || public(get(docs::page)),
-    },
-    StaticRoute {
-        path: web_console::INDEX,
-        methods: &[("get", Access::Browsers)],
-        handler: web_console::index,
-    },
-    StaticRoute {
-        path: web_console::ASSET,
-        methods: &[("get", Access::Browsers)],
-        handler: web_console::asset,
-    },
-    StaticRoute { path: manual::ROOT, methods: &[("get", Access::Browsers)], handler: manual::root },
-    StaticRoute { path: manual::INDEX, methods: &[("get", Access::Browsers)], handler: manual::file },
-    StaticRoute { path: manual::FILE, methods: &[("get", Access::Browsers)], handler: manual::file },
-    StaticRoute { path: manual::SECTION_FILE, methods: &[("get", Access::Browsers)], handler: manual::file },
-    StaticRoute {
-        path: rempart_api::session::PATH,
-        methods: &[("get", Access::Browsers), ("post", Access::Browsers), ("delete", Access::Browsers)],
-        handler: session::session,
-    },
-    StaticRoute {
-        path: sign_in::BEGIN_PATH,
-        methods: &[("get", Access::Browsers)],
-        handler: sign_in::begin_route,
-    },
-    StaticRoute {
-        path: sign_in::CALLBACK_PATH,
-        methods: &[("get", Access::Browsers)],
-        handler: sign_in::callback_route,
-    },
-    StaticRoute {
-        path: rempart_api::session::LINKS,
-        methods: &[("post", Access::Authenticated)],
-        handler: session::links,
-    },
-    StaticRoute {
-        path: rempart_api::user::CEREMONIES,
-        methods: &[("get", Access::Browsers), ("post", Access::Browsers)],
-        handler: users::ceremonies,
-    },
-    StaticRoute {
-        path: rempart_api::user::PASSKEYS,
-        methods: &[("post", Access::Browsers)],
-        handler: users::passkeys,
-    },
-    StaticRoute {
-        path: rempart_api::user::CREDENTIALS,
-        methods: &[("post", Access::Browsers)],
-        handler: users::credentials,
-    },
-    StaticRoute {
-        path: rempart_api::user::INVITATION,
-        methods: &[("post", Access::Operators)],
-        handler: users::invitations::invitation,
-    },
-    StaticRoute {
-        path: rempart_api::session::SESSIONS,
-        methods: &[("get", Access::Authenticated), ("delete", Access::Authenticated)],
-        handler: session::list::sessions,
-    },
-    StaticRoute {
-        path: rempart_api::session::SESSION_BY_ID,
-        methods: &[("delete", Access::Authenticated)],
-        handler: session::list::session_by_id,
-    },
-    StaticRoute {
-        path: rempart_api::session::device::LOGINS,
-        methods: &[("post", Access::Browsers)],
-        handler: session::logins::logins,
-    },
-    StaticRoute {
-        path: rempart_api::session::device::LOGIN_BY_CODE,
-        methods: &[("get", Access::Authenticated), ("post", Access::Authenticated)],
-        handler: session::logins::login_by_code,
-    },
-    StaticRoute {
-        path: rempart_api::session::device::TOKENS,
-        methods: &[("post", Access::Browsers)],
-        handler: session::logins::tokens,
-    },
-    StaticRoute {
-        path: rempart_api::user::CONFIRMATIONS,
-        methods: &[("post", Access::Authenticated)],
-        handler: users::confirmation::confirmations,
-    },
-    StaticRoute {
-        path: rempart_api::user::ONBOARDING,
-        methods: &[("post", Access::Operators)],
-        handler: users::invitations::onboarding,
-    },
-    StaticRoute {
-        path: rempart_api::member::INVITATIONS,
-        methods: &[("post", Access::Browsers)],
-        handler: users::invitations::invitations,
-    },
-    StaticRoute {
-        path: rempart_api::member::MEMBERSHIPS,
-        methods: &[("post", Access::Authenticated)],
-        handler: users::invitations::memberships,
-    },
-    StaticRoute {
-        path: rempart_api::member::MEMBERS,
-        methods: &[("get", Access::Administrators), ("post", Access::Owners), ("delete", Access::Owners)],
-        handler: users::members::members,
-    },
-    StaticRoute {
-        path: console::CONSOLE,
-        methods: &[("post", Access::Power), ("get", Access::ConsoleToken)],
-        handler: console::console,
-    },
-    StaticRoute { path: console::LOG, methods: &[("get", Access::Power)], handler: console::log },
-    StaticRoute { path: console::IDENTITY, methods: &[("get", Access::Power)], handler: console::identity },
-    StaticRoute { path: download::DISK, methods: &[("get", Access::Copy)], handler: download::disk },
-    StaticRoute { path: download::IMAGE, methods: &[("get", Access::Copy)], handler: download::file },
-    StaticRoute { path: download::VOLUME, methods: &[("get", Access::Copy)], handler: download::file },
-    StaticRoute {
-        path: rempart_api::image::DISTRIBUTIONS,
-        methods: &[("get", Access::Authenticated)],
-        handler: super::distributions::route,
-    },
-    StaticRoute {
-        path: rempart_api::metrics::CURRENT,
-        methods: &[("get", Access::Readers)],
-        handler: super::instance_metrics::current,
-    },
-    StaticRoute {
-        path: rempart_api::metrics::PROMETHEUS,
-        methods: &[("get", Access::Readers)],
-        handler: super::instance_metrics::prometheus,
-    },
-    StaticRoute {
-        path: rempart_api::metrics::HISTORY,
-        methods: &[("get", Access::Readers)],
-        handler: super::instance_metrics::history,
-    },
-    StaticRoute {
-        path: rempart_api::metrics::TOKEN_USAGE,
-        methods: &[("get", Access::Readers)],
-        handler: super::instance_metrics::token_usage,
-    },
-    StaticRoute {
-        path: rempart_api::metrics::HOST_HISTORY,
-        methods: &[("get", Access::Operators)],
-        handler: super::instance_metrics::host_history,
-    },
-    StaticRoute {
-        path: rempart_api::events::PATH,
-        methods: &[("get", Access::Readers)],
-        handler: events::events,
-    },
-    StaticRoute {
-        path: rempart_api::assistant::PATH,
-        methods: &[("post", Access::Authenticated)],
-        handler: assistant::mcp,
-    },
-    StaticRoute {
-        path: rempart_api::dry_run::PATH,
-        methods: &[("post", Access::Authenticated)],
-        handler: dry_run::writes,
-    },
-    StaticRoute {
-        path: rempart_api::dry_run::RIGHTS,
-        methods: &[("post", Access::Authenticated)],
-        handler: dry_run::permissions,
-    },
-    StaticRoute {
-        path: rempart_api::dry_run::MOVES,
-        methods: &[("post", Access::Operators)],
-        handler: dry_run::moves,
-    },
-    StaticRoute {
-        path: rempart_api::workflow::BATCHES,
-        methods: &[("post", Access::Authenticated)],
-        handler: workflow::batches,
-    },
-    StaticRoute {
-        path: cluster::REPLICAS,
-        methods: &[("get", Access::Operators)],
-        handler: cluster::replicas,
-    },
-    StaticRoute {
-        path: cluster::REPLICA,
-        methods: &[("get", Access::Operators), ("put", Access::Operators), ("delete", Access::Operators)],
-        handler: cluster::replica,
-    },
-    StaticRoute { path: cluster::LEAD, methods: &[("post", Access::Operators)], handler: cluster::lead },
-    StaticRoute { path: cluster::RESUME, methods: &[("post", Access::Operators)], handler: cluster::resume },
-    StaticRoute {
-        path: rempart_api::fleet_network::PATH,
-        methods: &[("get", Access::Operators), ("post", Access::Operators)],
-        handler: super::fleet_network::policy,
-    },
-    StaticRoute {
-        path: rempart_api::fleet_network::CHECK_PATH,
-        methods: &[("post", Access::Operators)],
-        handler: super::fleet_network::check,
-    },
-    StaticRoute { path: operate::STATUS, methods: &[("get", Access::Operators)], handler: operate::status },
-    StaticRoute {
-        path: operate::PLACEMENTS,
-        methods: &[("get", Access::Operators)],
-        handler: operate::placements,
-    },
-    StaticRoute { path: operate::AUDIT, methods: &[("get", Access::Operators)], handler: operate::audit },
-    StaticRoute {
-        path: operate::TENANT_AUDIT,
-        methods: &[("get", Access::Administrators)],
-        handler: operate::tenant_audit,
-    },
-    StaticRoute { path: backup::BACKUP, methods: &[("post", Access::Operators)], handler: backup::backup },
-];
-
-/// Makes a public route read-only: other methods get the standard problem response.
-fn public(read: MethodRouter<Arc<HttpSettings>>) -> MethodRouter<Arc<HttpSettings>> {
-    read.fallback(|request| cluster::method_not_allowed(request, "GET, HEAD"))
-}
+pub(super) static TABLE: LazyLock<Vec<StaticRoute>> = LazyLock::new(|| {
+    use Access::{
+        Administrators, Authenticated, Browsers, ConsoleToken, Copy, Operators, Owners, Power, Readers,
+    };
+    vec![
+        public("/.wellknown/secapi", "Discover the global providers", JSON, well_known),
+        public(
+            "/.well-known/secapi",
+            "Discover the global providers, at the registered path (RFC 8615)",
+            JSON,
+            well_known,
+        ),
+        public("/healthz", "Liveness check", "text/plain", || async { "ok\n" }),
+        public("/readyz", "Readiness check", "text/plain", readiness),
+        public("/openapi.json", "This OpenAPI document", JSON, openapi_document),
+        public("/docs", "This OpenAPI document, as HTML", "text/html", docs::page),
+        at(web_console::INDEX).page(Browsers, web_console::index_page).head(),
+        at(web_console::ASSET).page(Browsers, web_console::serve_asset).head(),
+        at(manual::ROOT).page(Browsers, manual::redirect_to_index).head(),
+        at(manual::INDEX).page(Browsers, manual::serve).head(),
+        at(manual::FILE).page(Browsers, manual::serve).head(),
+        at(manual::SECTION_FILE).page(Browsers, manual::serve).head(),
+        at(api::session::PATH)
+            .get(Browsers, session::show)
+            .post(Browsers, session::sign_in)
+            .delete(Browsers, session::sign_out),
+        at(sign_in::BEGIN_PATH).get(Browsers, sign_in::redirect_to_provider).head(),
+        at(sign_in::CALLBACK_PATH).get(Browsers, sign_in::handle_callback).head(),
+        at(api::session::LINKS).post(Authenticated, session::link),
+        at(api::user::CEREMONIES).page(Browsers, ceremonies::show_support).post(Browsers, ceremonies::begin),
+        at(api::user::PASSKEYS).post(Browsers, ceremonies::finish),
+        at(api::user::CREDENTIALS).post(Browsers, users::change_credentials),
+        at(api::user::INVITATION).post(Operators, invitations::invite),
+        at(api::session::SESSIONS)
+            .get(Authenticated, session::list::list)
+            .delete(Authenticated, session::list::end_others),
+        at(api::session::SESSION_BY_ID).delete(Authenticated, session::list::end),
+        at(api::session::device::LOGINS).post(Browsers, logins::begin),
+        at(api::session::device::LOGIN_BY_CODE)
+            .get(Authenticated, logins::describe)
+            .post(Authenticated, logins::decide),
+        at(api::session::device::TOKENS).post(Browsers, logins::poll),
+        at(api::user::CONFIRMATIONS).post(Authenticated, confirmation::begin),
+        at(api::user::ONBOARDING).post(Operators, invitations::onboard),
+        at(api::member::INVITATIONS).post(Browsers, invitations::describe),
+        at(api::member::MEMBERSHIPS).post(Authenticated, invitations::join),
+        at(api::member::MEMBERS)
+            .get(Administrators, members::list)
+            .post(Owners, members::invite)
+            .delete(Owners, members::remove),
+        at(console::CONSOLE).post(Power, console::create_token).get(ConsoleToken, console::open),
+        at(console::LOG).get(Power, console::read_log),
+        at(console::IDENTITY).get(Power, console::read_identity),
+        at(download::DISK).get(Copy, download::read),
+        at(download::IMAGE).get(Copy, download::read_file),
+        at(download::VOLUME).get(Copy, download::read_file),
+        at(api::image::DISTRIBUTIONS).get(Authenticated, distributions::list),
+        at(api::metrics::CURRENT).get(Readers, instance_metrics::current),
+        at(api::metrics::PROMETHEUS).get(Readers, instance_metrics::prometheus),
+        at(api::metrics::HISTORY).get(Readers, instance_metrics::read_history),
+        at(api::metrics::TOKEN_USAGE).get(Readers, instance_metrics::read_token_usage),
+        at(api::metrics::HOST_HISTORY).get(Operators, instance_metrics::read_host_history),
+        at(api::events::PATH).get(Readers, events::begin).head(),
+        at(api::assistant::PATH).post(Authenticated, assistant::serve),
+        at(api::dry_run::PATH).with_resource_statuses().post(Authenticated, dry_run::answer_writes),
+        at(api::dry_run::RIGHTS).with_resource_statuses().post(Authenticated, dry_run::answer_permissions),
+        at(api::dry_run::MOVES).with_resource_statuses().post(Operators, dry_run::answer_moves),
+        at(api::workflow::BATCHES).with_resource_statuses().post(Authenticated, workflow::answer_batch),
+        at(cluster::REPLICAS).get(Operators, cluster::list),
+        at(cluster::REPLICA)
+            .get(Operators, cluster::show)
+            .put(Operators, cluster::join)
+            .delete(Operators, cluster::leave),
+        at(cluster::LEAD).post(Operators, cluster::transfer_leadership),
+        at(cluster::RESUME).post(Operators, cluster::resume_writes),
+        at(api::fleet_network::PATH)
+            .get(Operators, fleet_network::show)
+            .post(Operators, fleet_network::change_policy),
+        at(api::fleet_network::CHECK_PATH).post(Operators, fleet_network::start_check),
+        at(operate::STATUS).get(Operators, operate::show_status),
+        at(operate::PLACEMENTS).get(Operators, operate::list_placements),
+        at(operate::AUDIT).get(Operators, operate::read_audit),
+        at(operate::TENANT_AUDIT).get(Administrators, operate::read_audit),
+        at(backup::BACKUP).post(Operators, backup::take),
+    ]
+});
 
 async fn readiness(Shared(settings): Shared<Arc<HttpSettings>>) -> Response {
     match (settings.ready)() {

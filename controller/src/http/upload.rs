@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use axum::body::{Body, BodyDataStream};
 use axum::http::{HeaderMap, StatusCode, header, request::Parts};
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use futures::StreamExt as _;
 use rempart_api::storage::{BlobFormat, BlobSpec};
 use rempart_api::{Kind, ProblemType, Urn};
@@ -24,6 +24,7 @@ use uuid::Uuid;
 
 use self::slots::{SlotError, UploadSlot, UploadSlots};
 use self::throughput::Throughput;
+use super::middleware::HttpResult;
 use super::problem::ApiError;
 use super::{HttpSettings, body};
 use crate::blob::{BlobError, BlobName, Blobs, ExpectedBlob, IncomingBlob};
@@ -76,7 +77,7 @@ pub(super) async fn answer(
     urn: Urn,
     head: &Parts,
     body: Body,
-) -> Result<Response, ApiError> {
+) -> HttpResult {
     let media = header_text(&head.headers, header::CONTENT_TYPE).split(';').next().unwrap_or_default().trim();
     // A request that describes its data in the query is an upload regardless of content type: curl sends none, or a form type.
     let declared = head.uri.query().is_some_and(|query| !query.is_empty());
@@ -108,7 +109,7 @@ pub(super) async fn answer(
         fill((by_digest(settings, id, &caller, &urn, head, body).await?, None))
     };
     let fill = Request { trace: trace.clone(), ..Request::new(id, caller.clone(), call) };
-    settings.service.call(fill).await.map_err(ApiError::Service)?;
+    settings.service.call(fill).await?;
     // Read the volume's current state with a new request id, since the previous one has been answered.
     let read = Request { trace, ..Request::new(Uuid::now_v7(), caller, Call::Get { urn }) };
     match settings.service.call(read).await {
@@ -134,14 +135,14 @@ async fn receive(
         Err(failure) => {
             let call =
                 Call::Fill { urn: urn.clone(), content: body::no_content(), uploaded: true, encrypted: None };
-            settings.service.check_right(id, caller.clone(), call).await.map_err(ApiError::Service)?;
+            settings.service.check_right(id, caller.clone(), call).await?;
             return Err(failure);
         }
     };
     let (name, format) = (declared.name, declared.name.format());
     let target =
         settings.service.upload_target(id, caller, urn, &name.sha256(), format, declared.encrypt).await;
-    let target = target.map_err(ApiError::Service)?;
+    let target = target?;
     if let Some(content) = target.content.filter(|(content, _)| uploads.blobs.holds(content)) {
         drain(bytes).await;
         return Ok(content);
@@ -212,7 +213,7 @@ async fn by_digest(
     let content = super::read(&head.headers, body).await.and_then(|bytes| body::parse_content(&bytes));
     let declared = content.as_ref().map_or_else(|_| body::no_content(), Clone::clone);
     let call = Call::Fill { urn: urn.clone(), content: declared, uploaded: false, encrypted: None };
-    settings.service.check_right(id, caller.clone(), call).await.map_err(ApiError::Service)?;
+    settings.service.check_right(id, caller.clone(), call).await?;
     let content = content?;
     if settings.uploads.blobs.is_held_by_majority(&content).await {
         return Ok(content);

@@ -2,19 +2,15 @@
 //!
 //! Secrets exist only in requests and responses. This module hashes them, so neither the leader nor the log sees one.
 
-mod ceremonies;
+pub(super) mod ceremonies;
 pub(super) mod confirmation;
 pub(super) mod invitations;
 pub(super) mod members;
 pub(super) mod secrets;
 
-use std::sync::Arc;
-
 use axum::body::Body;
-use axum::extract::State as Shared;
-use axum::http::{HeaderMap, Request as HttpRequest, StatusCode};
-use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, post};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::IntoResponse;
 use rempart_api::user::{ChangeCredentials, Confirmed, CredentialsResult, SUBJECT_PREFIX};
 use rempart_api::{Kind, ProblemType, Urn};
 use rempart_model::{Message, Object, UserCommand, UserEvent, message};
@@ -22,18 +18,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::cluster::method_not_allowed;
-use super::middleware::{RequestContext, with_context};
-use super::problem::{ApiError, StatusTable};
+use super::middleware::{HttpRequest, HttpResult, RequestContext};
+use super::problem::ApiError;
 use super::session::{self, SignInMethod};
 use super::{HttpSettings, call_as, caller, caller_of, read, uncached};
 use crate::auth::{Principal, Proof, RelyingParty, unix_s};
 use crate::service::Call;
-pub(super) use ceremonies::{ceremonies, passkeys};
-
-pub(super) fn credentials() -> MethodRouter<Arc<HttpSettings>> {
-    post(change_credentials).fallback(|request| method_not_allowed(request, "POST"))
-}
 
 pub(super) fn forbidden(why: impl Into<Message>) -> ApiError {
     ApiError::Custom(StatusCode::FORBIDDEN, ProblemType::Forbidden, why.into())
@@ -91,11 +81,11 @@ impl Account {
     /// Changes the credentials of a user who has just presented a passkey, and starts a session if the change leaves them without one.
     async fn change(
         &self,
-        (settings, context): (&HttpSettings, &RequestContext),
+        context: &RequestContext,
         headers: &HeaderMap,
         event: UserEvent,
         recovery_codes: Vec<String>,
-    ) -> Result<Response, ApiError> {
+    ) -> HttpResult {
         let needs_session = event.ends_sessions() || matches!(event, UserEvent::Accept { .. });
         let after = Account {
             generation: self.generation.wrapping_add(event.ends_sessions().into()),
@@ -103,13 +93,12 @@ impl Account {
         };
         let principal = self.principal();
         context.set_subject(&principal.subject);
-        call_as(settings, context, caller_of(settings, context, &principal), self.call(event)).await?;
+        call_as(context, caller_of(context, &principal), self.call(event)).await?;
         let result = uncached(CredentialsResult { recovery_codes });
         if !needs_session {
             return Ok(result);
         }
         let begun = session::begin(
-            settings,
             &context.for_further_write(),
             headers,
             &after.principal(),
@@ -121,27 +110,20 @@ impl Account {
     }
 }
 
-async fn change_credentials(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    request: HttpRequest<Body>,
-) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let (head, body) = request.into_parts();
-        let Confirmed { request: change, confirmation } = read_json(&head.headers, body).await?;
-        let caller = caller(settings, &context, &head.headers).await?;
-        let account = confirmation::verify(settings, &context, &caller, confirmation).await?;
-        let (event, recovery_codes) = match change {
-            ChangeCredentials::RemovePasskey { id } if id.len() > 2048 => {
-                return Err(ApiError::BadRequest("the id is too long".into()));
-            }
-            ChangeCredentials::RemovePasskey { id } => (UserEvent::RemovePasskey(id), Vec::new()),
-            ChangeCredentials::ReplaceRecoveryCodes => {
-                let (codes, digests) = secrets::recovery_codes(account.uid)?;
-                (UserEvent::ReplaceRecoveryCodes(digests), codes)
-            }
-        };
-        account.change((settings, &context), &head.headers, event, recovery_codes).await
-    })
-    .await
+pub(super) async fn change_credentials(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let (head, body) = request.into_parts();
+    let Confirmed { request: change, confirmation } = read_json(&head.headers, body).await?;
+    let caller = caller(&context, &head.headers).await?;
+    let account = confirmation::verify(&context, &caller, confirmation).await?;
+    let (event, recovery_codes) = match change {
+        ChangeCredentials::RemovePasskey { id } if id.len() > 2048 => {
+            return Err(ApiError::BadRequest("the id is too long".into()));
+        }
+        ChangeCredentials::RemovePasskey { id } => (UserEvent::RemovePasskey(id), Vec::new()),
+        ChangeCredentials::ReplaceRecoveryCodes => {
+            let (codes, digests) = secrets::recovery_codes(account.uid)?;
+            (UserEvent::ReplaceRecoveryCodes(digests), codes)
+        }
+    };
+    account.change(&context, &head.headers, event, recovery_codes).await
 }

@@ -14,13 +14,12 @@ use std::sync::Arc;
 use aws_lc_rs::digest::{SHA256, digest};
 use axum::body::Body;
 use axum::extract::{Path, State as Shared};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request as HttpRequest, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get};
 
 use super::HttpSettings;
-use super::cluster::method_not_allowed;
 use super::docs::escaped;
+use super::middleware::HttpRequest;
 use super::problem::{ApiError, StatusTable};
 
 /// Path of the index page.
@@ -36,16 +35,8 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
 const NOT_INSTALLED_MESSAGE: &str = "The controller looks for it in the directory set by web-dir. The Debian package rempart-controller \
     includes it; in a source checkout, scripts/web builds it into target/web. The API and the CLI work without it.";
 
-pub(super) fn index() -> MethodRouter<Arc<HttpSettings>> {
-    get(index_page).fallback(|request| method_not_allowed(request, "GET, HEAD"))
-}
-
-pub(super) fn asset() -> MethodRouter<Arc<HttpSettings>> {
-    get(serve_asset).fallback(|request| method_not_allowed(request, "GET, HEAD"))
-}
-
 /// Returns whether the request is a browser navigation rather than an API call.
-pub(super) fn is_visit(request: &HttpRequest<Body>) -> bool {
+pub(super) fn is_visit(request: &HttpRequest) -> bool {
     let reads = matches!(*request.method(), Method::GET | Method::HEAD);
     let accepted = request.headers().get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
     reads
@@ -53,7 +44,7 @@ pub(super) fn is_visit(request: &HttpRequest<Body>) -> bool {
         && accepted.into_iter().any(|accepted| accepted.contains("text/html"))
 }
 
-async fn index_page(Shared(settings): Shared<Arc<HttpSettings>>, headers: HeaderMap) -> Response {
+pub(super) async fn index_page(Shared(settings): Shared<Arc<HttpSettings>>, headers: HeaderMap) -> Response {
     serve_index(&settings, &headers).await
 }
 
@@ -107,10 +98,10 @@ fn uncached(status: StatusCode, page: String) -> Response {
     (status, security_headers(), headers, page).into_response()
 }
 
-async fn serve_asset(
+pub(super) async fn serve_asset(
     Shared(settings): Shared<Arc<HttpSettings>>,
     name: Result<Path<String>, axum::extract::rejection::PathRejection>,
-    request: HttpRequest<Body>,
+    request: HttpRequest,
 ) -> Response {
     let file = match &name {
         Ok(Path(name)) => read(&settings.web_dir.join("assets"), name, request.headers()).await,

@@ -1,23 +1,18 @@
 //! `rempart.workflow`: parses the requests of workflows and batches.
 
-use std::sync::Arc;
-
 use axum::body::Body;
-use axum::extract::State as Shared;
-use axum::http::{HeaderMap, Method, Request as HttpRequest, StatusCode, header};
+use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::{MethodRouter, post};
 use rempart_api::workflow::{Batch, BatchWrite, MAX_WRITES, Mode, Plan, Workflow};
 use rempart_api::{Kind, ProblemSource, Urn, json};
 use rempart_model::{Message, message, read_shape};
 use serde_json::{Value, json};
 
 use super::body::{self, MAX_LABELS};
-use super::cluster::method_not_allowed;
-use super::middleware::with_context;
+use super::middleware::{HttpRequest, HttpResult, RequestContext};
 use super::problem::ApiError;
 use super::route::{Route, RouteTarget};
-use super::{HttpSettings, caller, headers, query, read};
+use super::{caller, headers, query, read};
 use crate::service::{Call, Caller, Reply, Request, ServiceError, traceparent};
 
 /// Parses the body of the workflow `name`. An empty body stands for `{}`.
@@ -96,44 +91,34 @@ pub(super) fn respond(plan: Plan, is_write: bool, sent: &HeaderMap) -> Response 
     (if is_write { StatusCode::ACCEPTED } else { StatusCode::OK }, axum::Json(plan)).into_response()
 }
 
-pub(super) fn batches() -> MethodRouter<Arc<HttpSettings>> {
-    post(answer_batch).fallback(|request| method_not_allowed(request, "POST"))
-}
-
-async fn answer_batch(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, settings.statuses, None, request, |context, request| async move {
-        let (head, body) = request.into_parts();
-        let caller = caller(settings, &context, &head.headers).await?;
-        let mode = mode(head.uri.query().unwrap_or_default())?;
-        let batch: Batch =
-            read_shape("", &read_json(&read(&head.headers, body).await?)?).map_err(body::malformed)?;
-        if !(1..=MAX_WRITES).contains(&batch.writes.len()) {
-            let count = batch.writes.len();
-            return Err(ApiError::BadRequest(
-                format!("a batch must have 1 to {MAX_WRITES} writes; got {count}").into(),
-            ));
-        }
-        let region = settings.service.region();
-        let mut warnings = HeaderMap::new();
-        let mut writes = Vec::with_capacity(batch.writes.len());
-        for (position, write) in batch.writes.iter().enumerate() {
-            let call = parse_write(write, &region, &caller, &head.headers, &mut warnings);
-            writes.push(call.map_err(|error| in_write(error, position))?);
-        }
-        let call = Call::Batch { region: Urn::global(Kind::Region, &region), writes, mode };
-        let is_write = call.is_write();
-        let trace = Some(traceparent(
-            head.headers.get("traceparent").and_then(|value| value.to_str().ok()),
-            context.id,
+pub(super) async fn answer_batch(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let (head, body) = request.into_parts();
+    let caller = caller(&context, &head.headers).await?;
+    let mode = mode(head.uri.query().unwrap_or_default())?;
+    let batch: Batch =
+        read_shape("", &read_json(&read(&head.headers, body).await?)?).map_err(body::malformed)?;
+    if !(1..=MAX_WRITES).contains(&batch.writes.len()) {
+        let count = batch.writes.len();
+        return Err(ApiError::BadRequest(
+            format!("a batch must have 1 to {MAX_WRITES} writes; got {count}").into(),
         ));
-        match settings.service.call(Request { trace, ..Request::new(context.id, caller, call) }).await {
-            Ok(Reply::Plan(plan)) => Ok((warnings, respond(*plan, is_write, &head.headers)).into_response()),
-            Ok(_) => Err(ApiError::internal()),
-            Err(error) => Err(ApiError::Service(error)),
-        }
-    })
-    .await
+    }
+    let region = context.settings.service.region();
+    let mut warnings = HeaderMap::new();
+    let mut writes = Vec::with_capacity(batch.writes.len());
+    for (position, write) in batch.writes.iter().enumerate() {
+        let call = parse_write(write, &region, &caller, &head.headers, &mut warnings);
+        writes.push(call.map_err(|error| in_write(error, position))?);
+    }
+    let call = Call::Batch { region: Urn::global(Kind::Region, &region), writes, mode };
+    let is_write = call.is_write();
+    let trace =
+        Some(traceparent(head.headers.get("traceparent").and_then(|value| value.to_str().ok()), context.id));
+    match context.settings.service.call(Request { trace, ..Request::new(context.id, caller, call) }).await {
+        Ok(Reply::Plan(plan)) => Ok((warnings, respond(*plan, is_write, &head.headers)).into_response()),
+        Ok(_) => Err(ApiError::internal()),
+        Err(error) => Err(ApiError::Service(error)),
+    }
 }
 
 fn parse_write(

@@ -31,7 +31,7 @@ pub use recover::{RecoveredKeys, SealedKeys, recover};
 pub use renewal::run as keep_certificate;
 pub use rollback_guard::{RollbackError, RollbackGuard};
 pub use seal::Sealer;
-pub(crate) use seal::certificates::{certificates_in, pem_block};
+pub(crate) use seal::certificates::certificates_in;
 
 use std::time::Duration;
 

@@ -148,7 +148,7 @@ impl Services {
             watches: http::WatchLimiter::default(),
             refusals,
             assistant_calls,
-            rate_limiter: http::RateLimiter::new(settings.requests_per_second),
+            rate_limiter: crate::rate_limit::RateLimiter::per_second(settings.requests_per_second).into(),
             statuses: settings.status_table,
             relying_party: crate::auth::RelyingParty::at(&public_url),
             public_url,

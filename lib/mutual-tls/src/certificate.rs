@@ -130,13 +130,13 @@ const END: &str = "-----END CERTIFICATE-----";
 
 /// Encodes a certificate as PEM.
 pub fn to_pem(der: &CertificateDer<'_>) -> String {
-    let text = STANDARD.encode(der);
-    let mut pem = format!("{BEGIN}\n");
-    for line in text.as_bytes().chunks(64) {
-        pem.extend(line.iter().map(|byte| char::from(*byte)));
-        pem.push('\n');
-    }
-    pem + END + "\n"
+    pem_block("CERTIFICATE", der)
+}
+
+/// Encodes any DER object as PEM.
+pub fn pem_block(label: &str, der: &[u8]) -> String {
+    let lines: Vec<String> = der.chunks(48).map(|bytes| STANDARD.encode(bytes)).collect();
+    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
 }
 
 /// Decodes the first certificate in a PEM text.

@@ -141,7 +141,17 @@ const CONTROLLER: &str = "controller/src/";
 const MODULES: &[(&str, &[&str])] = &[
     (
         "http",
-        &["service", "blob", "auth", "console", "backup", "audit_trail", "instance_metrics", "distributions"],
+        &[
+            "service",
+            "blob",
+            "auth",
+            "console",
+            "backup",
+            "audit_trail",
+            "instance_metrics",
+            "distributions",
+            "rate_limit",
+        ],
     ),
     ("instance_metrics", &["pki", "replica"]),
     ("audit_trail", &["service", "store"]),
@@ -162,7 +172,8 @@ const MODULES: &[(&str, &[&str])] = &[
     ("model_downloads", &["blob", "download", "pki", "raft", "replica"]),
     ("decompressor", &[]),
     ("image_downloads", &["blob", "decompressor", "distributions", "download", "raft", "replica"]),
-    ("certificate_orders", &["fleet", "pki", "raft", "replica"]),
+    ("rate_limit", &[]),
+    ("certificate_orders", &["auth", "fleet", "pki", "raft", "rate_limit", "replica"]),
     ("distributions", &[]),
     ("download", &[]),
     ("auth", &[]),

@@ -77,8 +77,8 @@ fn every_route_is_in_the_document() {
             }
         }
     }
-    for row in static_routes::TABLE {
-        for (method, access) in row.methods {
+    for row in static_routes::TABLE.iter() {
+        for (method, access) in &row.methods {
             assert!(all.contains(&((*method).to_owned(), row.path.to_owned())), "{method} {}", row.path);
             // Routes that take no API token declare that.
             let open = document()["paths"][row.path][*method]["security"] == json!([]);

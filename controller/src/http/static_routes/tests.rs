@@ -1,5 +1,7 @@
 use std::collections::BTreeSet;
 
+use axum::routing::{MethodRouter, get};
+
 use super::super::{Interface, routes};
 use super::*;
 
@@ -23,9 +25,9 @@ fn methods(handler: &MethodRouter<Arc<HttpSettings>>) -> BTreeSet<String> {
 fn router_matches_the_table_exactly() {
     let table: BTreeSet<_> = TABLE.iter().map(|row| row.path.to_owned()).collect();
     assert_eq!(paths(&routes(Interface::All)), table);
-    for row in TABLE {
+    for row in TABLE.iter() {
         let declared: BTreeSet<_> = row.methods.iter().map(|(method, _)| (*method).to_owned()).collect();
-        assert_eq!(methods(&(row.handler)()), declared, "{}", row.path);
+        assert_eq!(methods(&row.router()), declared, "{}", row.path);
     }
     // An extra route or method would be detected.
     let more = routes(Interface::All).route("/more", get(readiness));

@@ -17,7 +17,7 @@ pub(super) async fn receive(
     bytes: &mut BodyDataStream,
     started: &mut bool,
 ) -> Result<Call, ApiError> {
-    let model = settings.service.model_to_fill(request).await.map_err(ApiError::Service)?;
+    let model = settings.service.model_to_fill(request).await?;
     let Some((sha256, license)) = model.expected_model() else {
         let why =
             format!("model {} comes from a hub; to upload it instead, delete it first", model.urn.name());

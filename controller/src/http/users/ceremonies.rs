@@ -4,11 +4,9 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
 use axum::extract::State as Shared;
-use axum::http::{HeaderMap, Request as HttpRequest};
+use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get, post};
 use rempart_api::Timestamp;
 use rempart_api::user::{
     BeginCeremony, Ceremony, Confirmed, CredentialsResult, FinishCeremony, PasskeySupport,
@@ -20,30 +18,21 @@ use uuid::Uuid;
 use super::invitations::find_secret;
 use super::{Account, confirmation, forbidden, read_json, relying_party, secrets};
 use crate::auth::{Assertion, CEREMONY_LIFETIME, Finished, PasskeyError, Proof, unix_s};
-use crate::http::cluster::method_not_allowed;
 use crate::http::credential::check_same_origin;
-use crate::http::middleware::{RequestContext, with_context};
-use crate::http::problem::{ApiError, StatusTable};
+use crate::http::middleware::{HttpRequest, HttpResult, RequestContext};
+use crate::http::problem::ApiError;
 use crate::http::session::{self, SignInMethod, timestamp};
 use crate::http::{HttpSettings, caller, uncached};
 use crate::service::Caller;
 
-pub(in crate::http) fn ceremonies() -> MethodRouter<Arc<HttpSettings>> {
-    get(show_support).post(begin).fallback(|request| method_not_allowed(request, "GET, POST"))
-}
-
-pub(in crate::http) fn passkeys() -> MethodRouter<Arc<HttpSettings>> {
-    post(finish).fallback(|request| method_not_allowed(request, "POST"))
-}
-
-/// The reason why a browser may register a passkey for an account.
+/// The authorisation to register a passkey for an account.
 #[derive(Serialize, Deserialize)]
 enum Entitlement {
-    /// It has the invitation with this digest.
+    /// The digest of an invitation.
     Invitation(String),
-    /// It has the recovery code with this digest.
+    /// The digest of a recovery code.
     RecoveryCode(String),
-    /// The session with this proof has a confirmation, which is good for one passkey.
+    /// A session's proof, and its single-use confirmation.
     Confirmation(Proof, TokenUse),
 }
 
@@ -54,32 +43,29 @@ pub(super) fn refused(error: PasskeyError) -> ApiError {
     forbidden(error.to_string())
 }
 
-async fn show_support(Shared(settings): Shared<Arc<HttpSettings>>) -> Response {
+pub(in crate::http) async fn show_support(Shared(settings): Shared<Arc<HttpSettings>>) -> Response {
     axum::Json(PasskeySupport { origin: settings.relying_party.as_ref().map(|party| party.origin.clone()) })
         .into_response()
 }
 
-async fn begin(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let (head, body) = request.into_parts();
-        let request = read_json(&head.headers, body).await?;
-        let ceremony = begin_ceremony((settings, &context), &head.headers, request).await?;
-        Ok(uncached(ceremony))
-    })
-    .await
+pub(in crate::http) async fn begin(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let (head, body) = request.into_parts();
+    let request = read_json(&head.headers, body).await?;
+    let ceremony = begin_ceremony(&context, &head.headers, request).await?;
+    Ok(uncached(ceremony))
 }
 
 async fn begin_ceremony(
-    (settings, context): (&HttpSettings, &RequestContext),
+    context: &RequestContext,
     headers: &HeaderMap,
     Confirmed { request, confirmation }: Confirmed<BeginCeremony>,
 ) -> Result<Ceremony, ApiError> {
+    let settings = &context.settings;
     let (party, tokens) = (relying_party(settings)?, &*settings.authenticator);
     let (account, entitlement, excluded) = match request {
         BeginCeremony::SignIn => return party.begin_sign_in(tokens).map_err(refused),
         BeginCeremony::Register { user, secret } => {
-            let state = settings.service.state_for_sign_in().await.map_err(ApiError::Service)?;
+            let state = settings.service.state_for_sign_in().await?;
             let (account, kind, digest) = find_secret(&state, &user, &secret)?;
             let entitlement = match kind {
                 SecretKind::Invitation => Entitlement::Invitation(digest),
@@ -89,8 +75,8 @@ async fn begin_ceremony(
             (account, entitlement, Vec::new())
         }
         BeginCeremony::AddPasskey => {
-            let caller = caller(settings, context, headers).await?;
-            let account = confirmation::verify(settings, context, &caller, confirmation).await?;
+            let caller = caller(context, headers).await?;
+            let account = confirmation::verify(context, &caller, confirmation).await?;
             let excluded = confirmation::passkeys_of(settings, &caller).await?;
             let once = TokenUse {
                 id: Uuid::now_v7(),
@@ -104,37 +90,28 @@ async fn begin_ceremony(
         .map_err(refused)
 }
 
-async fn finish(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let (head, body) = request.into_parts();
-        let request: FinishCeremony = read_json(&head.headers, body).await?;
-        // Prevents login CSRF: another site could sign the user in to the attacker's account.
-        check_same_origin(&head.headers, false)?;
-        match relying_party(settings)?.finish(&settings.authenticator, &request).map_err(refused)? {
-            Finished::SignIn(assertion) => sign_in((settings, &context), &head.headers, &assertion).await,
-            Finished::Confirmation(..) => Err(refused(PasskeyError::Expired)),
-            Finished::Registered { grant: (account, entitlement), id, credential } => {
-                let name = request
-                    .name
-                    .as_deref()
-                    .map(str::trim)
-                    .filter(|name| !name.is_empty())
-                    .unwrap_or("Passkey");
-                let passkey = StoredPasskey { id, name: name.to_owned(), credential };
-                register((settings, &context), &head.headers, &account, entitlement, passkey).await
-            }
+pub(in crate::http) async fn finish(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let (head, body) = request.into_parts();
+    let request: FinishCeremony = read_json(&head.headers, body).await?;
+    // Prevents login CSRF: another site could sign the user in to the attacker's account.
+    check_same_origin(&head.headers, false)?;
+    match relying_party(&context.settings)?
+        .finish(&context.settings.authenticator, &request)
+        .map_err(refused)?
+    {
+        Finished::SignIn(assertion) => sign_in(&context, &head.headers, &assertion).await,
+        Finished::Confirmation(..) => Err(refused(PasskeyError::Expired)),
+        Finished::Registered { grant: (account, entitlement), id, credential } => {
+            let name =
+                request.name.as_deref().map(str::trim).filter(|name| !name.is_empty()).unwrap_or("Passkey");
+            let passkey = StoredPasskey { id, name: name.to_owned(), credential };
+            register(&context, &head.headers, &account, entitlement, passkey).await
         }
-    })
-    .await
+    }
 }
 
-async fn sign_in(
-    (settings, context): (&HttpSettings, &RequestContext),
-    headers: &HeaderMap,
-    assertion: &Assertion,
-) -> Result<Response, ApiError> {
-    let state = settings.service.state_for_sign_in().await.map_err(ApiError::Service)?;
+async fn sign_in(context: &RequestContext, headers: &HeaderMap, assertion: &Assertion) -> HttpResult {
+    let state = context.settings.service.state_for_sign_in().await?;
     let uid =
         assertion.user.ok_or_else(|| refused(PasskeyError::Rejected("it names no account".to_owned())))?;
     let Some((account, credentials)) =
@@ -151,12 +128,11 @@ async fn sign_in(
     let passkey = credentials.passkeys.iter().find(|(passkey, _)| passkey.id == assertion.passkey_id);
     let (passkey, _) =
         passkey.ok_or_else(|| forbidden(explain_unknown_passkey(credentials, restore_of(&state, uid))))?;
-    relying_party(settings)?.verify(assertion, &passkey.credential).map_err(refused)?;
+    relying_party(&context.settings)?.verify(assertion, &passkey.credential).map_err(refused)?;
     let (principal, once) =
         (account.principal(), TokenUse { id: assertion.id, expires_at: timestamp(assertion.expires_unix_s) });
     context.set_subject(&principal.subject);
-    let (cookie, _) =
-        session::begin(settings, context, headers, &principal, SignInMethod::Direct(Some(once))).await?;
+    let (cookie, _) = session::begin(context, headers, &principal, SignInMethod::Direct(Some(once))).await?;
     Ok(([cookie], uncached(CredentialsResult::default())).into_response())
 }
 
@@ -197,22 +173,27 @@ fn explain_unknown_passkey(credentials: &UserDetail, restored_at: Option<Timesta
 }
 
 async fn register(
-    (settings, context): (&HttpSettings, &RequestContext),
+    context: &RequestContext,
     headers: &HeaderMap,
     account: &Account,
     entitlement: Entitlement,
     passkey: StoredPasskey,
-) -> Result<Response, ApiError> {
-    let (codes, recovery_codes) = secrets::recovery_codes(account.uid)?;
+) -> HttpResult {
     let (event, codes) = match entitlement {
-        Entitlement::Invitation(digest) => (UserEvent::Accept { digest, passkey, recovery_codes }, codes),
-        Entitlement::RecoveryCode(digest) => (UserEvent::Recover { digest, passkey, recovery_codes }, codes),
+        Entitlement::Invitation(digest) => {
+            let (codes, recovery_codes) = secrets::recovery_codes(account.uid)?;
+            (UserEvent::Accept { digest, passkey, recovery_codes }, codes)
+        }
+        Entitlement::RecoveryCode(digest) => {
+            let (codes, recovery_codes) = secrets::recovery_codes(account.uid)?;
+            (UserEvent::Recover { digest, passkey, recovery_codes }, codes)
+        }
         Entitlement::Confirmation(proof, once) => {
             // This is refused if the session has ended since the ceremony began.
             let caller = Caller { subject: account.principal().subject.to_string(), proof, operates: false };
-            session::redeem(settings, context, caller, "confirmation", once).await?;
+            session::redeem(context, caller, "confirmation", once).await?;
             (UserEvent::AddPasskey(passkey), Vec::new())
         }
     };
-    account.change((settings, context), headers, event, codes).await
+    account.change(context, headers, event, codes).await
 }

@@ -2,13 +2,6 @@
 //!
 //! Invariant: a confirmation is valid for one request of the session that began it, and only with a passkey of that session's account.
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::State as Shared;
-use axum::http::Request as HttpRequest;
-use axum::response::Response;
-use axum::routing::{MethodRouter, post};
 use rempart_api::user::FinishCeremony;
 use rempart_model::{State, TokenUse, UserDetail, message};
 use serde::de::IgnoredAny;
@@ -16,16 +9,11 @@ use serde::de::IgnoredAny;
 use super::ceremonies::refused;
 use super::{Account, forbidden, relying_party};
 use crate::auth::{Finished, PasskeyError};
-use crate::http::cluster::method_not_allowed;
-use crate::http::middleware::{RequestContext, with_context};
-use crate::http::problem::{ApiError, StatusTable};
+use crate::http::middleware::{HttpRequest, HttpResult, RequestContext};
+use crate::http::problem::ApiError;
 use crate::http::session::{redeem, timestamp};
 use crate::http::{HttpSettings, caller, uncached};
 use crate::service::Caller;
-
-pub(in crate::http) fn confirmations() -> MethodRouter<Arc<HttpSettings>> {
-    post(begin).fallback(|request| method_not_allowed(request, "POST"))
-}
 
 fn account_of<'a>(state: &'a State, caller: &Caller) -> Result<(Account, &'a UserDetail), ApiError> {
     let found =
@@ -40,30 +28,25 @@ fn account_of<'a>(state: &'a State, caller: &Caller) -> Result<(Account, &'a Use
 
 /// Returns the credential IDs of the caller's passkeys.
 pub(super) async fn passkeys_of(settings: &HttpSettings, caller: &Caller) -> Result<Vec<String>, ApiError> {
-    let state = settings.service.state_for(caller).await.map_err(ApiError::Service)?;
+    let state = settings.service.state_for(caller).await?;
     Ok(account_of(&state, caller)?.1.passkeys.iter().map(|(passkey, _)| passkey.id.clone()).collect())
 }
 
-async fn begin(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let caller = caller(settings, &context, request.headers()).await?;
-        let (allowed, party) = (passkeys_of(settings, &caller).await?, relying_party(settings)?);
-        Ok(uncached(
-            party.begin_confirmation(&settings.authenticator, &allowed, caller.proof).map_err(refused)?,
-        ))
-    })
-    .await
+pub(in crate::http) async fn begin(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let settings = &context.settings;
+    let caller = caller(&context, request.headers()).await?;
+    let (allowed, party) = (passkeys_of(settings, &caller).await?, relying_party(settings)?);
+    Ok(uncached(party.begin_confirmation(&settings.authenticator, &allowed, caller.proof).map_err(refused)?))
 }
 
 /// Verifies and uses up the confirmation of a request, and returns the caller's account.
 pub(in crate::http) async fn verify(
-    settings: &HttpSettings,
     context: &RequestContext,
     caller: &Caller,
     confirmation: Option<FinishCeremony>,
 ) -> Result<Account, ApiError> {
-    let state = settings.service.state_for(caller).await.map_err(ApiError::Service)?;
+    let settings = &context.settings;
+    let state = settings.service.state_for(caller).await?;
     let (account, credentials) = account_of(&state, caller)?;
     let confirmation = confirmation.ok_or_else(|| {
         forbidden(message!(
@@ -86,6 +69,6 @@ pub(in crate::http) async fn verify(
     })?;
     party.verify(&assertion, &passkey.credential).map_err(refused)?;
     let once = TokenUse { id: assertion.id, expires_at: timestamp(assertion.expires_unix_s) };
-    redeem(settings, context, caller.clone(), "confirmation", once).await?;
+    redeem(context, caller.clone(), "confirmation", once).await?;
     Ok(account)
 }

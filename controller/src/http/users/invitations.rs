@@ -1,12 +1,7 @@
 //! Invitation links: how operators create them, and what their holders can do besides registering a passkey.
 
-use std::sync::Arc;
-
-use axum::body::Body;
-use axum::extract::{Path, State as Shared};
-use axum::http::{Request as HttpRequest, StatusCode};
-use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, post};
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
 use rempart_api::member::{InvitationInfo, InvitationSecret};
 use rempart_api::session::SignInLink;
 use rempart_api::user::{Invite, Onboarding, SUBJECT_PREFIX};
@@ -18,9 +13,8 @@ use rempart_model::{
 use uuid::Uuid;
 
 use super::{Account, forbidden, read_json, relying_party, secrets};
-use crate::http::cluster::method_not_allowed;
-use crate::http::middleware::with_context;
-use crate::http::problem::{ApiError, StatusTable};
+use crate::http::middleware::{HttpRequest, HttpResult, RequestContext, path_parameters};
+use crate::http::problem::ApiError;
 use crate::http::session::now;
 use crate::http::{HttpSettings, call_as, caller, read, uncached};
 use crate::service::{Call, ServiceError};
@@ -31,22 +25,6 @@ const UNKNOWN_SECRET: Message = message!(
     "this invitation or recovery code is wrong, has expired or has already been used; if you did not use it \
                               yourself, tell your operator"
 );
-
-pub(in crate::http) fn invitation() -> MethodRouter<Arc<HttpSettings>> {
-    post(invite).fallback(|request| method_not_allowed(request, "POST"))
-}
-
-pub(in crate::http) fn onboarding() -> MethodRouter<Arc<HttpSettings>> {
-    post(onboard).fallback(|request| method_not_allowed(request, "POST"))
-}
-
-pub(in crate::http) fn invitations() -> MethodRouter<Arc<HttpSettings>> {
-    post(describe).fallback(|request| method_not_allowed(request, "POST"))
-}
-
-pub(in crate::http) fn memberships() -> MethodRouter<Arc<HttpSettings>> {
-    post(join).fallback(|request| method_not_allowed(request, "POST"))
-}
 
 /// Creates the link for an account, and returns it with the digest of its secret.
 fn new_link(settings: &HttpSettings, name: &str, uid: Uuid) -> Result<(SignInLink, String), ApiError> {
@@ -120,7 +98,7 @@ async fn open(
     settings: &HttpSettings,
     link: &InvitationSecret,
 ) -> Result<(InvitationInfo, MemberEvent), ApiError> {
-    let state = settings.service.state_for_sign_in().await.map_err(ApiError::Service)?;
+    let state = settings.service.state_for_sign_in().await?;
     let (account, _, digest) = find_secret(&state, &link.user, &link.secret)?;
     let user = state.by_uid(account.uid);
     let tenant = user.and_then(|user| state.by_uid(user.credentials()?.inviting_tenant()?));
@@ -131,74 +109,54 @@ async fn open(
     Ok((info, MemberEvent::Join { user: account.uid, digest }))
 }
 
-async fn invite(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    Path(name): Path<String>,
-    request: HttpRequest<Body>,
-) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let (head, body) = request.into_parts();
-        let caller = caller(settings, &context, &head.headers).await?;
-        let state = settings.service.sync_as_operator(&caller).await.map_err(ApiError::Service)?;
-        let Invite { reset } = read_json(&head.headers, body).await?;
-        let urn = Urn::global(Kind::User, &name);
-        let account = state.get(&urn).and_then(|user| Account::of(user));
-        let account = account.ok_or_else(|| ApiError::Service(ServiceError::not_found(&urn)))?;
-        let (link, digest) = new_link(settings, &name, account.uid)?;
-        call_as(settings, &context, caller, account.call(UserEvent::Invite { digest, reset })).await?;
-        Ok((StatusCode::CREATED, uncached(link)).into_response())
-    })
-    .await
+pub(in crate::http) async fn invite(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let name: String = path_parameters(&mut request).await?;
+    let (head, body) = request.into_parts();
+    let caller = caller(&context, &head.headers).await?;
+    let state = context.settings.service.sync_as_operator(&caller).await?;
+    let Invite { reset } = read_json(&head.headers, body).await?;
+    let urn = Urn::global(Kind::User, &name);
+    let account = state.get(&urn).and_then(|user| Account::of(user));
+    let account = account.ok_or_else(|| ApiError::Service(ServiceError::not_found(&urn)))?;
+    let (link, digest) = new_link(&context.settings, &name, account.uid)?;
+    call_as(&context, caller, account.call(UserEvent::Invite { digest, reset })).await?;
+    Ok((StatusCode::CREATED, uncached(link)).into_response())
 }
 
-async fn onboard(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let (head, body) = request.into_parts();
-        let caller = caller(settings, &context, &head.headers).await?;
-        settings.service.sync_as_operator(&caller).await.map_err(ApiError::Service)?;
-        let Onboarding { user, display_name, tenant, quota } = parse(&read(&head.headers, body).await?)?;
-        check_name(&user).map_err(|why| invalid("/user", why))?;
-        check_short_name(&tenant).map_err(|why| invalid("/tenant", why))?;
-        let (account, link) = new_account(settings, user, display_name.as_deref())?;
-        call_as(
-            settings,
-            &context,
-            caller,
-            member_call(&tenant, MemberEvent::Onboard { account, tenant_uid: Uuid::now_v7(), quota }),
-        )
-        .await?;
-        Ok((StatusCode::CREATED, uncached(link)).into_response())
-    })
-    .await
+pub(in crate::http) async fn onboard(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let (head, body) = request.into_parts();
+    let caller = caller(&context, &head.headers).await?;
+    context.settings.service.sync_as_operator(&caller).await?;
+    let Onboarding { user, display_name, tenant, quota } = parse(&read(&head.headers, body).await?)?;
+    check_name(&user).map_err(|why| invalid("/user", why))?;
+    check_short_name(&tenant).map_err(|why| invalid("/tenant", why))?;
+    let (account, link) = new_account(&context.settings, user, display_name.as_deref())?;
+    call_as(
+        &context,
+        caller,
+        member_call(&tenant, MemberEvent::Onboard { account, tenant_uid: Uuid::now_v7(), quota }),
+    )
+    .await?;
+    Ok((StatusCode::CREATED, uncached(link)).into_response())
 }
 
-async fn describe(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |_, request| async move {
-        let (head, body) = request.into_parts();
-        let link = read_json(&head.headers, body).await?;
-        Ok(uncached(open(settings, &link).await?.0))
-    })
-    .await
+pub(in crate::http) async fn describe(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let (head, body) = request.into_parts();
+    let link = read_json(&head.headers, body).await?;
+    Ok(uncached(open(&context.settings, &link).await?.0))
 }
 
-async fn join(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let (head, body) = request.into_parts();
-        let caller = caller(settings, &context, &head.headers).await?;
-        let link = read_json(&head.headers, body).await?;
-        let (info, event) = open(settings, &link).await?;
-        let tenant = info.tenant.as_ref().ok_or_else(|| {
-            forbidden(message!(
-                "invitation.new-account-only",
-                "this invitation is for a new account; create a passkey with it"
-            ))
-        })?;
-        call_as(settings, &context, caller, member_call(tenant, event)).await?;
-        Ok(uncached(info))
-    })
-    .await
+pub(in crate::http) async fn join(context: RequestContext, request: HttpRequest) -> HttpResult {
+    let (head, body) = request.into_parts();
+    let caller = caller(&context, &head.headers).await?;
+    let link = read_json(&head.headers, body).await?;
+    let (info, event) = open(&context.settings, &link).await?;
+    let tenant = info.tenant.as_ref().ok_or_else(|| {
+        forbidden(message!(
+            "invitation.new-account-only",
+            "this invitation is for a new account; create a passkey with it"
+        ))
+    })?;
+    call_as(&context, caller, member_call(tenant, event)).await?;
+    Ok(uncached(info))
 }

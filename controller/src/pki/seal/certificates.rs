@@ -5,8 +5,9 @@
 use aws_lc_rs::digest::{SHA256, digest};
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
 use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rempart_api::Urn;
+use rempart_identity::certificate::pem_block;
 use rempart_model::{ServedCertificate, normalise_pem};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
@@ -76,9 +77,4 @@ pub(crate) fn certificates_in(pem: &str) -> Option<String> {
     CertificateDer::pem_slice_iter(normalise_pem(pem).as_bytes())
         .map(|der| Some(pem_block("CERTIFICATE", &der.ok()?)))
         .collect()
-}
-
-pub(crate) fn pem_block(label: &str, der: &[u8]) -> String {
-    let lines: Vec<String> = der.chunks(48).map(|bytes| STANDARD.encode(bytes)).collect();
-    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use rempart_api::Timestamp;
+use rempart_identity::certificate::pem_block;
 use rempart_model::{Message, WRONG_INTERMEDIATE, check_certificate, is_root, message, normalise_pem};
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::pem::PemObject as _;
@@ -12,8 +13,6 @@ use rustls::sign::CertifiedKey;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::error::X509Error;
 use x509_parser::oid_registry::OID_PKCS1_RSASSAPSS;
-
-use crate::pki::pem_block;
 
 const DAMAGED: Message = message!("certificate.damaged", "has a damaged certificate; export the chain again");
 
