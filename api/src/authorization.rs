@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A set of permissions. Anything that they do not allow is denied.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RoleSpec {
     /// The permissions, 1..256.
@@ -30,6 +31,7 @@ pub struct Permission {
 }
 
 /// Grants roles to subjects within scopes.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RoleAssignmentSpec {
     /// Names of roles of the same tenant, or of system roles; 1..32, each 1..64 characters. A role that does not exist grants nothing

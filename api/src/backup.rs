@@ -12,11 +12,13 @@ use crate::{Reference, Status, StringMap, Timestamp};
 pub const RESTORED_FROM: &str = "rempart.storage/backup";
 
 /// A storage location for volume backups. It must be reachable from every host.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupTargetSpec {
     /// `s3://BUCKET/PREFIX`, or the absolute path of a directory that is mounted on every host; immutable, up to 255 characters.
-    #[schemars(length(min = 1, max = 255), extend("x-immutable" = true))]
+    #[schemars(length(min = 1, max = 255))]
+    #[immutable]
     pub place: String,
     /// URL of the S3 endpoint; defaults to AWS.
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -36,11 +38,13 @@ pub struct BackupTargetSpec {
 }
 
 /// A tenant's own S3 bucket for backups.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupBucketSpec {
     /// `s3://BUCKET/PREFIX`; immutable, up to 255 characters.
-    #[schemars(length(min = 1, max = 255), extend("x-immutable" = true))]
+    #[schemars(length(min = 1, max = 255))]
+    #[immutable]
     pub place: String,
     /// URL of the S3 endpoint: `https://`, at a public address. Redirects are not followed.
     #[schemars(length(min = 1, max = 255))]
@@ -71,16 +75,17 @@ impl BackupBucketSpec {
 }
 
 /// The source of a backup: one volume, or all volumes of an instance at the same point in time.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupSpec {
     /// The volume to back up; immutable. It may be in use, and can be deleted once the backup is active.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-immutable" = true, "x-reference" = ["block-storage"]))]
+    #[reference(BlockStorage, Copied, fixed)]
     pub block_storage_ref: Option<Reference>,
     /// The instance to back up; immutable. It may be running.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-immutable" = true, "x-reference" = ["instance"]))]
+    #[reference(Instance, Copied, fixed)]
     pub instance_ref: Option<Reference>,
     /// Flushes and freezes the file systems of a running guest for the snapshot; immutable. Requires qemu-guest-agent.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
@@ -88,15 +93,15 @@ pub struct BackupSpec {
     pub quiesce: bool,
     /// Name of the operator's backup target; immutable. Defaults to the first in alphabetical order.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-immutable" = true))]
+    #[immutable]
     pub target: Option<String>,
     /// Your own bucket, to use instead of the operator's backup target; immutable.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-immutable" = true, "x-reference" = ["backup-bucket"]))]
+    #[reference(BackupBucket, AtPut, fixed)]
     pub bucket_ref: Option<Reference>,
     /// Name of the schedule that created the backup and deletes it according to its retention policy; immutable.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-immutable" = true))]
+    #[immutable]
     pub schedule: Option<String>,
 }
 
@@ -113,6 +118,7 @@ impl BackupSpec {
 
 /// A schedule and retention policy for backups. A backup is kept if any of the `keep` fields selects it.
 // Stored in the log. Fields of cluster version 3 keep their order; later ones are omitted unless set.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "BackupScheduleSpec")]
@@ -143,8 +149,8 @@ pub struct ScheduleSpec {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub target: Option<String>,
     /// Your own bucket, to use instead of the operator's backup target.
-    #[schemars(extend("x-reference" = ["backup-bucket"]))]
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[reference(BackupBucket, AtPut)]
     pub bucket_ref: Option<Reference>,
     /// Backs up all current and future instances of the workspace, each with all its volumes. Cannot be combined with
     /// `instanceRefs`.

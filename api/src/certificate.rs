@@ -7,6 +7,7 @@ use crate::inference::PrivateKey;
 use crate::{Status, Timestamp};
 
 /// Desired state of a TLS certificate. It has either `domains`, or `certificate` and `privateKey`. With neither, it awaits an upload.
+#[field_rules]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]

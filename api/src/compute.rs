@@ -9,6 +9,7 @@ use crate::gpu::{InstanceGpus, SkuGpus};
 use crate::{Reference, Status, Timestamp, empty_as_absent};
 
 /// An instance size.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct InstanceSkuSpec {
     /// Virtual CPUs, 1..60.
@@ -26,34 +27,37 @@ pub struct InstanceSkuSpec {
 
 /// Desired state of an instance. User data often contains credentials, so [`std::fmt::Debug`] omits it.
 // A region keeps 100,000 of these in memory, so rarely used fields cost only a pointer when absent.
+#[field_rules]
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct InstanceSpec {
     /// Instance SKU; immutable.
-    #[schemars(extend("x-reference" = ["instance-sku"], "x-immutable" = true))]
+    #[reference(InstanceSku, AtPut, fixed)]
     pub sku_ref: Reference,
     /// Zone; immutable.
     #[schemars(with = "String", length(min = 1, max = 32))]
-    #[schemars(extend("x-immutable" = true))]
+    #[immutable]
     pub zone: CompactString,
     /// Boot volume; can be changed only while the instance is off.
+    #[reference(BlockStorage, Strong, exclusive, fixed_while_on)]
     pub boot_volume: VolumeReference,
     /// Data volumes, at most 64.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(with = "Option<Vec<VolumeReference>>", length(max = 64))]
+    #[reference(BlockStorage, Strong, exclusive)]
     pub data_volumes: Option<ThinVec<VolumeReference>>,
     /// Primary NIC.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-reference" = ["nic"], "x-exclusive" = true))]
+    #[reference(Nic, Strong, exclusive)]
     pub primary_nic_ref: Option<Box<Reference>>,
     /// Additional NICs, at most 16.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(with = "Option<Vec<Reference>>", length(max = 16))]
-    #[schemars(extend("x-reference" = ["nic"], "x-exclusive" = true))]
+    #[reference(Nic, Strong, exclusive)]
     pub additional_nic_refs: Option<ThinVec<Reference>>,
     /// Security group that applies in addition to those of the NICs.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-reference" = ["security-group"]))]
+    #[reference(SecurityGroup, Strong)]
     pub security_group_ref: Option<Box<Reference>>,
     /// SSH public keys, installed at first boot; at most 32, each 1..4096 characters.
     #[serde(skip_serializing_if = "Option::is_none", default)]

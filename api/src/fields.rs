@@ -3,6 +3,8 @@
 //! The API ignores unknown fields, so that newer clients work with older servers. A misspelt field would be dropped silently by the
 //! same rule, so the API warns about it and `rempart apply` fails.
 
+mod rules;
+
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
@@ -12,6 +14,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::Kind;
+pub(crate) use rules::References;
+// These serve the model, and are not part of the released interface.
+#[doc(hidden)]
+pub use rules::{FieldRules, Link, LinkStrength, Mutability};
 
 /// Schema extension of a spec field: `true` if an update cannot change it.
 pub const IMMUTABLE: &str = "x-immutable";

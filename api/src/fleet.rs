@@ -22,6 +22,7 @@ pub use placement::{Placement, PlacementQuery, Placements};
 pub use pool::{CephHealth, CephState, HostPool, PoolStatus, VolumePool};
 
 /// The operator's settings for a host.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HostSpec {

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A service account: a subject (`sa:TENANT/NAME`) that authenticates with self-signed tokens.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceAccountSpec {
@@ -32,6 +33,7 @@ pub struct AccountKey {
 }
 
 /// Revokes all tokens that the built-in issuer issued to a subject before this resource was last written.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TokenRevocationSpec {

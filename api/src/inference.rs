@@ -15,30 +15,36 @@ pub use endpoint::{
 pub use selection::{SelectionError, select_file, select_parts};
 
 /// A language model in GGUF format. The controllers download it from a model hub, or an operator uploads it.
+#[field_rules]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct ModelSpec {
     /// URL of a model hub with the Hugging Face API; immutable. Without it, the model waits for an upload.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(length(min = 1, max = 256), extend("x-immutable" = true))]
+    #[schemars(length(min = 1, max = 256))]
+    #[immutable]
     pub hub: Option<String>,
     /// Repository in the hub, as `OWNER/NAME`; immutable.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(length(min = 1, max = 256), extend("x-immutable" = true))]
+    #[schemars(length(min = 1, max = 256))]
+    #[immutable]
     pub repository: Option<String>,
     /// Branch, tag or commit of the repository; immutable, `main` by default.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(length(min = 1, max = 256), extend("x-immutable" = true))]
+    #[schemars(length(min = 1, max = 256))]
+    #[immutable]
     pub revision: Option<String>,
     /// Path of the file in the repository, or its quantisation; immutable. The default is the only GGUF file, or else `Q4_K_M`.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(length(min = 1, max = 256), extend("x-immutable" = true))]
+    #[schemars(length(min = 1, max = 256))]
+    #[immutable]
     pub file: Option<String>,
     /// SHA-256 of the file; immutable. Required for an upload; a download is otherwise compared with the hub's checksum.
     /// The file of a split model is the concatenation of its parts.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(length(min = 64, max = 64), extend("x-immutable" = true))]
+    #[schemars(length(min = 64, max = 64))]
+    #[immutable]
     pub sha256: Option<String>,
     /// Licence, as an SPDX identifier or a name. Required unless the hub states it.
     #[serde(skip_serializing_if = "Option::is_none", default)]

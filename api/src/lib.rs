@@ -5,6 +5,9 @@
 //! HTTP layer to the replicated state. Stored data consists of them, so changes must be compatible: an optional field may be added,
 //! but no field may be renamed or change its type.
 
+#[macro_use]
+extern crate rempart_macros;
+
 pub mod abridge;
 pub mod action;
 pub mod additions;

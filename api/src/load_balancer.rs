@@ -8,18 +8,19 @@ use serde::{Deserialize, Serialize};
 use crate::{Reference, Status, StringMap};
 
 /// Desired state of a load balancer for TCP, UDP, HTTP and HTTPS.
+#[field_rules]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct LoadBalancerSpec {
     /// The NIC whose addresses clients connect to; immutable. No instance may use it. A public IP on it makes the
     /// balancer public.
-    #[schemars(extend("x-reference" = ["nic"], "x-exclusive" = true, "x-immutable" = true))]
+    #[reference(Nic, Strong, exclusive, fixed)]
     pub nic_ref: Reference,
     /// A security group that admits clients, in addition to those of the NIC. Without any group, every client is
     /// admitted. The members' own groups always apply.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-reference" = ["security-group"]))]
+    #[reference(SecurityGroup, Strong)]
     pub security_group_ref: Option<Reference>,
     /// The ports on which the balancer accepts connections: 1 to 50, with up to 5000 members in all.
     #[schemars(length(min = 1, max = 50))]

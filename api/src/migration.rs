@@ -20,27 +20,32 @@ pub fn name_for(subject: &str, uid: uuid::Uuid) -> String {
 }
 
 /// A request to move an instance with its volumes, or a volume, to another host. Immutable.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MigrationSpec {
     /// Full name or UID of the instance or volume. An attached volume moves with its instance.
-    #[schemars(length(min = 1, max = 512), extend("x-immutable" = true))]
+    #[schemars(length(min = 1, max = 512))]
+    #[immutable]
     pub resource: String,
     /// The target host. Defaults to the suitable host with the most free memory.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(length(min = 1, max = 64), extend("x-immutable" = true))]
+    #[schemars(length(min = 1, max = 64))]
+    #[immutable]
     pub host: Option<String>,
     /// The storage pool to move the volume, or all volumes of the instance, into; `local` for the target host's own disk.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(length(min = 1, max = 64), extend("x-immutable" = true))]
+    #[schemars(length(min = 1, max = 64))]
+    #[immutable]
     pub pool: Option<String>,
     /// Shuts a running guest down for the move, and starts it again afterwards.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
-    #[schemars(extend("x-immutable" = true))]
+    #[immutable]
     pub cold: bool,
     /// Bandwidth limit in MiB per second, 1..1000000. The source host's own limit also applies.
     #[serde(rename = "bandwidthMiB", skip_serializing_if = "Option::is_none", default)]
-    #[schemars(range(min = 1, max = 1_000_000), extend("x-immutable" = true))]
+    #[schemars(range(min = 1, max = 1_000_000))]
+    #[immutable]
     pub bandwidth_mib: Option<u32>,
 }
 

@@ -8,23 +8,25 @@ use serde::{Deserialize, Serialize};
 use crate::{Reference, Status};
 
 /// Desired state of a NAT gateway. The subnets that have a route to it reach the internet from its public address.
+#[field_rules]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct NatGatewaySpec {
     /// The NIC that places the gateway in a network; immutable. It must have no public IP, and no other user.
-    #[schemars(extend("x-reference" = ["nic"], "x-exclusive" = true, "x-immutable" = true))]
+    #[reference(Nic, Strong, exclusive, fixed)]
     pub nic_ref: Reference,
     /// The source address of the connections. The gateway serves only its IP version.
-    #[schemars(extend("x-reference" = ["public-ip"], "x-exclusive" = true))]
+    #[reference(PublicIp, Strong, exclusive)]
     pub public_ip_ref: Reference,
     /// The zone whose hosts are preferred; immutable. The subnet of the NIC must serve it.
-    #[schemars(length(min = 1, max = 32), extend("x-immutable" = true))]
+    #[schemars(length(min = 1, max = 32))]
+    #[immutable]
     pub zone: String,
     /// A security group, in addition to those of the NIC. Ingress rules admit the instances, and egress rules allow their destinations.
     /// Without any group, every connection passes.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-reference" = ["security-group"]))]
+    #[reference(SecurityGroup, Strong)]
     pub security_group_ref: Option<Reference>,
 }
 

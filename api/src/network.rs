@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Reference, Status, StringMap, empty_as_absent};
 
 /// A network performance class.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NetworkSkuSpec {
     /// Bandwidth in Mbit/s, 1..800000.
@@ -32,6 +33,7 @@ pub struct Cidr {
 }
 
 /// Desired state of a network.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkSpec {
@@ -43,7 +45,7 @@ pub struct NetworkSpec {
     #[schemars(length(max = 32))]
     pub additional_cidrs: Option<Vec<Cidr>>,
     /// Default network SKU of the network's NICs; immutable.
-    #[schemars(extend("x-reference" = ["network-sku"], "x-immutable" = true))]
+    #[reference(NetworkSku, AtPut, fixed)]
     pub sku_ref: Reference,
 }
 
@@ -62,6 +64,7 @@ pub struct NetworkStatus {
 }
 
 /// Desired state of a subnet.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SubnetSpec {
@@ -69,14 +72,14 @@ pub struct SubnetSpec {
     #[schemars(extend("x-immutable" = true))]
     pub cidr: Cidr,
     /// Route table of the same network.
-    #[schemars(extend("x-reference" = ["routing-table"]))]
+    #[reference(RouteTable, AtPut)]
     pub route_table_ref: Reference,
     /// Zone of the instances that use the subnet; empty for any zone. Can be changed only while the subnet has no NICs.
     #[schemars(length(max = 32))]
     pub zone: String,
     /// Default network SKU of the subnet's NICs.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-reference" = ["network-sku"]))]
+    #[reference(NetworkSku, AtPut)]
     pub sku_ref: Option<Reference>,
 }
 
@@ -95,6 +98,7 @@ pub struct SubnetStatus {
 }
 
 /// Desired state of a route table.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RouteTableSpec {
     /// The routes, 1..1000.
@@ -126,6 +130,7 @@ pub struct Route {
 }
 
 /// Desired state of an internet gateway.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct InternetGatewaySpec {
@@ -135,6 +140,7 @@ pub struct InternetGatewaySpec {
 }
 
 /// Desired state of a NIC.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NicSpec {
@@ -144,21 +150,21 @@ pub struct NicSpec {
     #[schemars(length(max = 32), inner(length(min = 1, max = 39)))]
     pub addresses: Option<Vec<String>>,
     /// The NIC's subnet; immutable.
-    #[schemars(extend("x-reference" = ["subnet"], "x-immutable" = true))]
+    #[reference(Subnet, Strong, fixed)]
     pub subnet_ref: Reference,
     /// Public addresses associated with the NIC, up to 16. Each can be associated with only one NIC.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 16))]
-    #[schemars(extend("x-reference" = ["public-ip"], "x-exclusive" = true))]
+    #[reference(PublicIp, Strong, exclusive)]
     pub public_ip_refs: Option<Vec<Reference>>,
     /// Security groups, up to 16. Without any, all inbound traffic is denied.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 16))]
-    #[schemars(extend("x-reference" = ["security-group"]))]
+    #[reference(SecurityGroup, Strong)]
     pub security_group_refs: Option<Vec<Reference>>,
     /// Network SKU; defaults to that of the subnet or network. Can be set only once.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-reference" = ["network-sku"]))]
+    #[reference(NetworkSku, AtPut, fixed_once_set)]
     pub sku_ref: Option<Reference>,
 }
 
@@ -199,10 +205,11 @@ impl std::fmt::Display for IpVersion {
 }
 
 /// Desired state of a public address.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PublicIpSpec {
     /// Address family; immutable.
-    #[schemars(extend("x-immutable" = true))]
+    #[immutable]
     pub version: IpVersion,
     /// A specific address to allocate. If absent, any free address is allocated for the lifetime of the resource. Can be changed only
     /// while no NIC uses it.
@@ -226,6 +233,7 @@ pub struct PublicIpStatus {
 }
 
 /// Desired state of a security group. Traffic that it does not allow is denied.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SecurityGroupSpec {
@@ -236,7 +244,7 @@ pub struct SecurityGroupSpec {
     /// Shared rules, up to 500.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 500))]
-    #[schemars(extend("x-reference" = ["security-group-rule"]))]
+    #[reference(SecurityGroupRule, AtPut)]
     pub rule_refs: Option<Vec<Reference>>,
 }
 
@@ -252,6 +260,7 @@ pub struct SecurityGroupStatus {
 }
 
 /// A rule that allows traffic, either shared or inline in a security group.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SecurityGroupRuleSpec {

@@ -95,6 +95,7 @@ pub enum SessionClient {
 }
 
 /// The subject, client and expiry time of a session.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SessionSpec {

@@ -10,20 +10,21 @@ use crate::{Reference, Status, Timestamp};
 pub const COPIED_FROM: &str = "rempart.storage/snapshot";
 
 /// The source of a snapshot: either one volume, or all volumes of an instance at the same point in time.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SnapshotSpec {
     /// The volume to snapshot; immutable.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-reference" = ["block-storage"], "x-immutable" = true))]
+    #[reference(BlockStorage, Copied, fixed)]
     pub block_storage_ref: Option<Reference>,
     /// The instance whose volumes to snapshot; immutable. It may be running, and can be deleted afterwards.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-reference" = ["instance"], "x-immutable" = true))]
+    #[reference(Instance, Copied, fixed)]
     pub instance_ref: Option<Reference>,
     /// Flushes and freezes the file systems of a running guest for the snapshot; immutable. Requires qemu-guest-agent.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
-    #[schemars(extend("x-immutable" = true))]
+    #[immutable]
     pub quiesce: bool,
 }
 

@@ -15,6 +15,7 @@ use crate::Status;
 const MAX_CHARACTERS: usize = 4096;
 
 /// A named SSH public key of a tenant. A launch copies it into the instance, so deleting it does not affect existing instances.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SshKeySpec {

@@ -20,6 +20,7 @@ pub const ENCRYPTION: &str = "rempart.storage/encryption";
 pub const POOL: &str = "rempart.storage/pool";
 
 /// A storage class.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StorageSkuSpec {
@@ -47,6 +48,7 @@ pub enum StorageClass {
 }
 
 /// Desired state of a volume.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BlockStorageSpec {
@@ -56,11 +58,11 @@ pub struct BlockStorageSpec {
     #[schemars(extend("x-only-grows" = true))]
     pub size_gb: u32,
     /// Storage SKU; immutable.
-    #[schemars(extend("x-reference" = ["storage-sku"], "x-immutable" = true))]
+    #[reference(StorageSku, AtPut, fixed)]
     pub sku_ref: Reference,
     /// Source image; immutable. Without one, the volume is blank.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-reference" = ["image"], "x-immutable" = true))]
+    #[reference(Image, Copied, fixed)]
     pub source_image_ref: Option<Box<Reference>>,
 }
 
@@ -133,12 +135,14 @@ pub struct VolumeLimits {
 }
 
 /// Desired state of an image.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ImageSpec {
     /// Source volume; immutable. Omit it if the image has a `source`; it then reads `block-storages/-`.
     #[serde(default = "crate::image::no_volume")]
-    #[schemars(!default, extend("x-reference" = ["block-storage"], "x-immutable" = true))]
+    #[schemars(!default)]
+    #[reference(BlockStorage, Copied, fixed)]
     pub block_storage_ref: Reference,
     /// CPU architecture of the image.
     pub cpu_architecture: CpuArchitecture,

@@ -12,6 +12,7 @@ use crate::Status;
 pub use quota_items::{Countable, Quota, QuotaItem, parse_limit};
 
 /// A tenant.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[serde(from = "wire::TenantSpec", into = "wire::TenantSpec")]
@@ -35,6 +36,7 @@ pub struct TenantSpec {
 }
 
 /// The quota of a workspace, set by the tenant. It has the name of the workspace, which need not exist yet.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(from = "wire::WorkspaceQuotaSpec", into = "wire::WorkspaceQuotaSpec")]
 #[schemars(!from, !into, transform = wire::add_extended_quota)]

@@ -27,6 +27,7 @@ pub const CONFIRMATIONS: &str = "/session/confirmations";
 pub const ONBOARDING: &str = "/providers/rempart.identity/v1/onboarding";
 
 /// A built-in user account. It has no permissions until a tenant names its subject, `user:NAME`.
+#[field_rules]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UserSpec {

@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 use crate::Status;
 
 /// A workspace has no settings. Whatever the client sends is stored and returned.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default, JsonSchema)]
 #[serde(transparent)]
 pub struct WorkspaceSpec(#[serde(deserialize_with = "null_as_empty")] pub Map<String, Value>);

@@ -17,27 +17,29 @@ pub const DEFAULT_GPU_IMAGE: &str = "model-endpoint-gpu";
 /// A language model that is served from an instance of its own. Clients give the endpoint's name as `model`.
 ///
 /// Another model, SKU or image replaces the instance. The addresses and keys stay. A change that fails is rolled back.
+#[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct ModelEndpointSpec {
     /// Model in the catalogue.
-    #[schemars(extend("x-reference" = ["model"]))]
+    #[reference(Model, Strong)]
     pub model_ref: Reference,
     /// Instance SKU. Its memory, or that of its GPUs, must hold the model, and the context of each parallel request.
-    #[schemars(extend("x-reference" = ["instance-sku"]))]
+    #[reference(InstanceSku, AtPut)]
     pub sku_ref: Reference,
     /// Image with the engine and the gateway.
-    #[schemars(extend("x-reference" = ["image"]))]
+    #[reference(Image, Copied)]
     pub image_ref: Reference,
     /// Storage SKU of the volumes for the image and the model.
-    #[schemars(extend("x-reference" = ["storage-sku"]))]
+    #[reference(StorageSku, AtPut)]
     pub storage_sku_ref: Reference,
     /// Subnet, as `networks/NETWORK/subnets/NAME`; immutable. Every instance in that network can reach the endpoint.
-    #[schemars(extend("x-reference" = ["subnet"], "x-immutable" = true))]
+    #[reference(Subnet, Strong, fixed)]
     pub subnet_ref: Reference,
     /// Zone; immutable.
-    #[schemars(length(min = 1, max = 32), extend("x-immutable" = true))]
+    #[schemars(length(min = 1, max = 32))]
+    #[immutable]
     pub zone: String,
     /// The keys that may use the endpoint, at most 100. Changes need no restart.
     #[serde(skip_serializing_if = "Option::is_none", default)]

@@ -70,11 +70,11 @@ impl Export {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Parts {
-    /// It has no parts, or it is composite and manages them itself.
+    /// The kind has no parts, or is a composite kind.
     No,
-    /// Its parts name it as `COLLECTION/NAME` in [their annotation](crate::workflow::OWNER_ANNOTATION).
+    /// The [owner annotation](crate::workflow::OWNER_ANNOTATION) of each part is `COLLECTION/NAME`.
     Owned,
-    /// Its parts give only its name. Instances and workspaces have this older form, which cannot tell further kinds apart.
+    /// The owner annotation is `NAME`. Instances and workspaces have this older form, which cannot tell further kinds apart.
     OwnedByName,
 }
 

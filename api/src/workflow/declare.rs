@@ -17,7 +17,7 @@ pub struct WorkflowInfo {
     pub since: u32,
     /// The words between "cannot" and the resource in an error message.
     pub verb: &'static str,
-    /// Its title in the OpenAPI document.
+    /// The summary of the OpenAPI operation.
     pub summary: &'static str,
     /// The function that returns the JSON Schema of its request body.
     pub schema: fn(&mut SchemaGenerator) -> Schema,

@@ -49,7 +49,8 @@ fn usage_of(view: &ResourceView) -> Value {
 
 /// Returns the usage and limit of a tenant or workspace quota.
 pub(crate) fn amount(view: &ResourceView, countable: Countable) -> Option<Amount> {
-    serde_json::from_value(usage_of(view)[countable.name()].take()).ok()
+    let member = if countable.is_extended() { "extendedUsage" } else { "usage" };
+    serde_json::from_value(view.status.as_ref()?[member][countable.name()].clone()).ok()
 }
 
 fn rows(scope: &str, view: &ResourceView) -> Vec<Vec<Cell>> {

@@ -7,6 +7,7 @@ use rempart_api::migration::{DrainItemState, MoveAction, MovePreview, PlannedMov
 use uuid::Uuid;
 
 use crate::core::envelope::{ENVELOPE_FORMAT, Envelope};
+use crate::core::message::{Message, MessageIds};
 use crate::core::object::Object;
 use crate::core::object::instance::is_on;
 use crate::core::state::State;
@@ -14,27 +15,32 @@ use crate::fleet::migration::drain::{DrainAction, next_action, restart_condition
 use crate::fleet::migration::{DueMigration, subjects};
 
 /// Describes a migration that was just created in `state`.
-pub fn preview_migration(state: &State, urn: &Urn) -> Option<MovePreview> {
+pub fn preview_migration(state: &State, urn: &Urn, ids: &mut MessageIds) -> Option<MovePreview> {
     let migration = state.get(urn)?;
-    Some(with_warnings(state, &migration.migration()?.progress.source, vec![planned_move(state, migration)?]))
+    Some(with_warnings(
+        state,
+        &migration.migration()?.progress.source,
+        vec![planned_move(state, migration, ids)?],
+        ids,
+    ))
 }
 
 /// Predicts the course of a drain that was just requested in `state`, assuming that every migration succeeds.
-pub fn preview_drain(state: &State, host: &str) -> Option<MovePreview> {
+pub fn preview_drain(state: &State, host: &str, ids: &mut MessageIds) -> Option<MovePreview> {
     let drain = state.host_detail(host)?.drain.as_deref()?;
     let (mut future, mut moves) = (state.clone(), Vec::new());
     for (number, subject) in (1..).zip(subjects(state, host)) {
-        let stays = |action: MoveAction, reason: String| PlannedMove {
+        let mut stays = |action: MoveAction, reason: Message| PlannedMove {
             resource: subject.urn.to_string(),
             running: is_on(subject),
             action,
             target: None,
-            reason: Some(reason),
+            reason: Some(ids.text(reason)),
         };
         moves.push(match next_action(&future, drain, subject) {
-            DrainAction::Follow(migration) => planned_move(&future, migration)?,
+            DrainAction::Follow(migration) => planned_move(&future, migration, ids)?,
             DrainAction::ShutDown(why) => {
-                stays(MoveAction::Shutdown, format!("{why}; {}", restart_condition(state, subject)))
+                stays(MoveAction::Shutdown, message!(_, "{why}; {}", restart_condition(state, subject)))
             }
             DrainAction::None(DrainItemState::Waiting, why) => stays(MoveAction::Wait, why),
             DrainAction::None(_, why) => stays(MoveAction::Stay, why),
@@ -51,27 +57,31 @@ pub fn preview_drain(state: &State, host: &str) -> Option<MovePreview> {
                 };
                 match future.apply(future.applied_index() + 1, &envelope).outcome {
                     Ok(_) => {
-                        let planned = planned_move(&future, future.by_uid(uid)?)?;
-                        PlannedMove { reason: fallback_reason.or(planned.reason), ..planned }
+                        let planned = planned_move(&future, future.by_uid(uid)?, ids)?;
+                        PlannedMove {
+                            reason: fallback_reason.map(|why| ids.text(why)).or(planned.reason),
+                            ..planned
+                        }
                     }
-                    Err(refusal) => stays(MoveAction::Stay, refusal.detail.to_string()),
+                    Err(refusal) => stays(MoveAction::Stay, refusal.detail),
                 }
             }
         });
     }
-    let mut preview = with_warnings(state, host, moves);
+    let mut preview = with_warnings(state, host, moves, ids);
     preview.warnings.extend(
         state.services_held_by(host).filter(|service| !state.can_hand_over(service)).map(|service| {
-            format!(
+            ids.text(message!(
+                "balancer.drain-warning",
                 "No other host can receive the traffic of {}, which is down while this host is.",
                 service.urn
-            )
+            ))
         }),
     );
     Some(preview)
 }
 
-fn planned_move(state: &State, migration: &Object) -> Option<PlannedMove> {
+fn planned_move(state: &State, migration: &Object, ids: &mut MessageIds) -> Option<PlannedMove> {
     let detail = migration.migration()?;
     let blocker = state.transfer_blocker(detail).filter(|_| !detail.holds_transfer_slot());
     Some(PlannedMove {
@@ -79,19 +89,20 @@ fn planned_move(state: &State, migration: &Object) -> Option<PlannedMove> {
         running: is_on(state.by_uid(detail.subject())?),
         action: if detail.progress.live { MoveAction::Live } else { MoveAction::Cold },
         target: Some(detail.progress.target.clone()),
-        reason: blocker.map(|blocker| format!("it first waits for {}", blocker.describe(state))),
+        reason: blocker.map(|blocker| {
+            ids.text(message!("migration.preview-waits", "it first waits for {}", blocker.describe(state)))
+        }),
     })
 }
 
-fn with_warnings(state: &State, source: &str, moves: Vec<PlannedMove>) -> MovePreview {
+fn with_warnings(state: &State, source: &str, moves: Vec<PlannedMove>, ids: &mut MessageIds) -> MovePreview {
     let targets =
         moves.iter().filter(|planned| planned.running).filter_map(|planned| planned.target.as_deref());
     let hosts: BTreeSet<&str> = targets.flat_map(|target| [source, target]).collect();
     let warning = |host: &str| {
-        format!(
-            "The agent on host {host} is older than release 0.4.0. It ignores the network policy, does not report locked volumes, \
+        ids.text(message!("migration.preview-old-agent", "The agent on host {host} is older than release 0.4.0. It ignores the network policy, does not report locked volumes, \
              and cannot migrate local volumes live under AppArmor. Upgrade it first, which does not interrupt its guests."
-        )
+        ))
     };
     let is_known = state.core.version >= crate::core::version::ClusterVersion::WITH_SAFE_DRAINS;
     let warnings =

@@ -32,6 +32,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures_util::future::join_all;
 use jsonwebtoken::errors::ErrorKind;
+use rempart_model::Message;
 use serde::Deserialize;
 
 pub use account::AccountKeys;
@@ -69,7 +70,7 @@ pub struct Principal {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuthError {
     /// The reason, for the caller.
-    pub why: String,
+    pub why: Message,
     /// Whether the request had a token, as opposed to no credential or another kind.
     pub had_token: bool,
 }
@@ -77,12 +78,12 @@ pub struct AuthError {
 impl AuthError {
     /// Creates the error for a missing token.
     pub fn missing(why: &str) -> AuthError {
-        AuthError { why: why.to_owned(), had_token: false }
+        AuthError { why: why.into(), had_token: false }
     }
 
     /// Creates the error for an invalid token.
-    pub fn invalid(why: String) -> AuthError {
-        AuthError { why, had_token: true }
+    pub fn invalid(why: impl Into<Message>) -> AuthError {
+        AuthError { why: why.into(), had_token: true }
     }
 }
 

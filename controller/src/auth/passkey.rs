@@ -11,6 +11,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rempart_api::user as api;
+use rempart_model::{Message, message};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -30,20 +31,32 @@ const MAX_CREDENTIAL_BYTES: usize = 8 << 10;
 const FLAGS_OFFSET: usize = 32;
 const BACKUP_ELIGIBLE: u8 = 1 << 3;
 
-/// A failed ceremony. The messages are for the user.
-#[derive(Debug, thiserror::Error)]
+/// A failed ceremony.
+#[derive(Debug)]
 pub enum PasskeyError {
     /// The token is invalid or has expired.
-    #[error("this attempt has expired; start again")]
     Expired,
     /// The browser's response did not pass verification, for this reason.
-    #[error("the passkey could not be verified; try again, or use another passkey")]
     Rejected(String),
     /// The authenticator has checked only that someone is present.
-    #[error(
-        "the passkey did not verify who you are; give the security key a PIN, or turn on the device's screen lock, and try again"
-    )]
     UserNotVerified,
+}
+
+impl PasskeyError {
+    /// Returns the message for the user.
+    pub fn message(&self) -> Message {
+        match self {
+            Self::Expired => message!("passkey.expired", "this attempt has expired; start again"),
+            Self::Rejected(_) => message!(
+                "passkey.rejected",
+                "the passkey could not be verified; try again, or use another passkey"
+            ),
+            Self::UserNotVerified => message!(
+                "passkey.unverified",
+                "the passkey did not verify who you are; give the security key a PIN, or turn on the device's screen lock, and try again"
+            ),
+        }
+    }
 }
 
 impl From<WebauthnError> for PasskeyError {

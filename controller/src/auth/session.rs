@@ -9,6 +9,7 @@
 
 use std::time::Duration;
 
+use rempart_model::message;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -121,7 +122,8 @@ impl Authenticator {
             self.authority.verify_for(TokenAudience::Link, link);
         let ExtendedToken { subject, expires_unix_s, extra: LinkClaims { jti, proof, until }, .. } = verified
             .map_err(|why| {
-                AuthError::invalid(format!(
+                AuthError::invalid(message!(
+                    "auth.link-invalid",
                     "this sign-in link is not valid ({why}); run `rempart web` to get a new one"
                 ))
             })?;
@@ -178,8 +180,9 @@ impl Authenticator {
     pub fn authenticate_session(&self, session: &str) -> Result<Principal, AuthError> {
         let verified: Result<ExtendedToken<SessionClaims>, _> =
             self.authority.verify_for(TokenAudience::Session, session);
-        let verified =
-            verified.map_err(|_| AuthError::invalid("the session has ended; sign in again".to_owned()))?;
+        let verified = verified.map_err(|_| {
+            AuthError::invalid(message!("auth.session-ended", "the session has ended; sign in again"))
+        })?;
         let ExtendedToken { subject, expires_unix_s, extra: SessionClaims { proof }, .. } = verified;
         Ok(Principal { subject: subject.into(), proof, expires_unix_s })
     }

@@ -16,6 +16,7 @@ use std::time::Duration;
 use futures::Stream;
 use rempart_api::compute::PowerState;
 use rempart_api::{Kind, Urn};
+use rempart_model::message;
 use rempart_model::{Command, Detail, Envelope, Object, PowerAction, RedeemCommand, State};
 use rempart_proto::agent::v1::{ConsoleKind as WireKind, OpenConsole};
 use rempart_proto::console::v1::attach::What;
@@ -107,7 +108,8 @@ impl ConsoleBroker {
     }
 
     async fn console(&self, token: &str) -> Result<ConsoleStream, ConsoleError> {
-        let verified = token::verify(&self.authority, token).map_err(ConsoleError::Token)?;
+        let verified =
+            token::verify(&self.authority, token).map_err(|why| ConsoleError::Token(why.into()))?;
         let (urn, uid, kind) = (verified.claims.urn(), verified.claims.uid, verified.claims.kind);
         // Take the slot before redeeming, so that a caller who must first close another console can reuse the token.
         let caller = verified.caller();
@@ -171,7 +173,7 @@ impl ConsoleBroker {
         match self.node.propose(Proposal(envelope.encode().into())).await {
             Ok(outcome) => match &*outcome {
                 Ok(_) => Ok(()),
-                Err(refusal) => Err(ConsoleError::Token(refusal.detail.to_string())),
+                Err(refusal) => Err(ConsoleError::Token(refusal.detail.clone())),
             },
             Err(ProposeError::TooLarge { bytes }) => {
                 Err(ConsoleError::Internal(format!("log entry too large: {bytes} bytes")))
@@ -209,8 +211,8 @@ impl ConsoleBroker {
         if let Some(refused) = served.refusal {
             return Err(match refused.reason() {
                 Reason::GuestOff => ConsoleError::off(&session.urn),
-                Reason::Busy => ConsoleError::TooMany(refused.detail),
-                _ => ConsoleError::Unavailable(refused.detail),
+                Reason::Busy => ConsoleError::TooMany(refused.detail.into()),
+                _ => ConsoleError::Unavailable(refused.detail.into()),
             });
         }
         // Disk reads are not logged: a disk comes in many parts, and its snapshot is in the audit trail.
@@ -325,7 +327,7 @@ pub(super) fn required_call(urn: &Urn) -> Call {
 }
 
 pub(super) fn not_found(urn: &Urn) -> ConsoleError {
-    ConsoleError::NotFound(format!("{urn} does not exist"))
+    ConsoleError::NotFound(message!("resource.not-found", "{urn} does not exist"))
 }
 
 /// Host and power of an incarnation of an instance.
@@ -336,12 +338,16 @@ pub(super) fn host_and_power(
 ) -> Result<(String, PowerState), ConsoleError> {
     let instance = state.get(urn).ok_or_else(|| not_found(urn))?;
     if instance.uid != uid {
-        let message = format!("{urn} has since been deleted and recreated; open a new console");
+        let message = message!(
+            "console.instance-recreated",
+            "{urn} has since been deleted and recreated; open a new console"
+        );
         return Err(ConsoleError::Forbidden(message));
     }
     match (&instance.detail, instance.placement()) {
         (Detail::Instance(detail), Some(placement)) => Ok((placement.host.to_string(), detail.power_state)),
-        _ => Err(ConsoleError::Conflict(format!(
+        _ => Err(ConsoleError::Conflict(message!(
+            "console.no-host",
             "{urn} has no host yet: it has never run, so it has no console or log"
         ))),
     }

@@ -83,7 +83,7 @@ impl Consoles {
         let first = timeout(HEAD_TIMEOUT, file.receiver.next()).await.map_err(|_| host_unreachable())?;
         let Some(first) = first else {
             return Err(match (&mut file.reader).await {
-                Ok(why) => ConsoleError::Unavailable(why.detail),
+                Ok(why) => ConsoleError::Unavailable(why.detail.into()),
                 Err(_) => host_unreachable(),
             });
         };
@@ -149,9 +149,9 @@ fn find(state: &State, urn: &Urn, volume: &str) -> Result<(Uuid, SnapshotVolume,
     if snapshot.deleted_at.is_some() || detail.taken_at.is_none() {
         let status =
             if snapshot.deleted_at.is_some() { "is being deleted" } else { "has not been taken yet" };
-        return Err(ConsoleError::Conflict(format!(
-            "{urn} {status}; its disks can be downloaded only while it is active"
-        )));
+        return Err(ConsoleError::Conflict(
+            format!("{urn} {status}; its disks can be downloaded only while it is active").into(),
+        ));
     }
     let mut wanted =
         detail.volumes.iter().filter(|source| volume.is_empty() || source.volume.name() == volume);
@@ -159,7 +159,7 @@ fn find(state: &State, urn: &Urn, volume: &str) -> Result<(Uuid, SnapshotVolume,
         let names: Vec<_> = detail.volumes.iter().map(|source| source.volume.name()).collect();
         let message =
             format!("{urn} contains the volumes {}; select one with ?volume=NAME", names.join(", "));
-        return Err(ConsoleError::NotFound(message));
+        return Err(ConsoleError::NotFound(message.into()));
     };
     let existing = state.get(&source.volume).filter(|existing| existing.uid == source.uid);
     let placement = existing.and_then(|volume| volume.placement());
@@ -169,6 +169,6 @@ fn find(state: &State, urn: &Urn, volume: &str) -> Result<(Uuid, SnapshotVolume,
 
 fn host_unreachable() -> ConsoleError {
     ConsoleError::Unavailable(
-        "the volume's host is currently unreachable; no data is lost, try again later".to_owned(),
+        "the volume's host is currently unreachable; no data is lost, try again later".into(),
     )
 }

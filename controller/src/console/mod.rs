@@ -30,6 +30,7 @@ use std::time::Duration;
 use rempart_api::Urn;
 use rempart_api::compute::PowerState;
 use rempart_api::console::{ConsoleAccess, PROVIDER};
+use rempart_model::message;
 use rempart_proto::console::v1::attach::What;
 use rempart_proto::console::v1::frame::Frame as Says;
 use rempart_proto::console::v1::relay_client::RelayClient;
@@ -122,7 +123,9 @@ impl Consoles {
         let instance = state.get(urn).ok_or_else(|| broker::not_found(urn))?;
         let uid = instance.uid;
         if kind == ConsoleKind::Http && instance.manager().is_none() {
-            return Err(ConsoleError::Conflict(format!("{urn} is not the instance of a model endpoint")));
+            return Err(ConsoleError::Conflict(
+                format!("{urn} is not the instance of a model endpoint").into(),
+            ));
         }
         if broker::host_and_power(&state, urn, uid)?.1 == PowerState::Off {
             return Err(ConsoleError::off(urn));
@@ -150,10 +153,14 @@ impl Consoles {
         token: &str,
     ) -> Result<ConsoleStream, ConsoleError> {
         // The leader verifies it again; this rejects garbage before it costs other replicas anything.
-        let verified = token::verify(&self.broker.authority, token).map_err(ConsoleError::Token)?;
+        let verified =
+            token::verify(&self.broker.authority, token).map_err(|why| ConsoleError::Token(why.into()))?;
         if verified.claims.urn() != *urn || verified.claims.kind != kind {
-            let message = "the token is for another console; request a token for this one";
-            return Err(ConsoleError::Forbidden(message.to_owned()));
+            let message = message!(
+                "console.wrong-token",
+                "the token is for another console; request a token for this one"
+            );
+            return Err(ConsoleError::Forbidden(message));
         }
         self.attach(What::Token(token.to_owned())).await
     }

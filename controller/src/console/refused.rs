@@ -1,6 +1,6 @@
 //! Console errors, shared by the leader's response and the caller's HTTP status.
 
-use rempart_model::RefusalClass;
+use rempart_model::{Message, RefusalClass, message};
 use tonic::{Code, Status};
 
 use crate::service::{Fault, ServiceError};
@@ -10,22 +10,22 @@ use crate::service::{Fault, ServiceError};
 pub enum ConsoleError {
     /// The token is missing, invalid or no longer valid.
     #[error("{0}")]
-    Token(String),
+    Token(Message),
     /// The caller lacks permission, or the token is for another console.
     #[error("{0}")]
-    Forbidden(String),
+    Forbidden(Message),
     /// There is no such instance.
     #[error("{0}")]
-    NotFound(String),
+    NotFound(Message),
     /// The instance is off, or has too many consoles.
     #[error("{0}")]
-    Conflict(String),
+    Conflict(Message),
     /// The caller has too many consoles.
     #[error("{0}")]
-    TooMany(String),
+    TooMany(Message),
     /// The host, or the leader, cannot be reached just now.
     #[error("{0}")]
-    Unavailable(String),
+    Unavailable(Message),
     /// An internal bug; the message is for the log.
     #[error("{0}")]
     Internal(String),
@@ -33,29 +33,30 @@ pub enum ConsoleError {
 
 impl From<ConsoleError> for Status {
     fn from(refused: ConsoleError) -> Status {
-        let message = refused.to_string();
-        match refused {
-            ConsoleError::Token(_) => Status::unauthenticated(message),
-            ConsoleError::Forbidden(_) => Status::permission_denied(message),
-            ConsoleError::NotFound(_) => Status::not_found(message),
-            ConsoleError::Conflict(_) => Status::failed_precondition(message),
-            ConsoleError::TooMany(_) => Status::resource_exhausted(message),
-            ConsoleError::Unavailable(_) => Status::unavailable(message),
-            ConsoleError::Internal(_) => Status::internal(message),
-        }
+        let (code, why) = match refused {
+            ConsoleError::Token(why) => (Code::Unauthenticated, why),
+            ConsoleError::Forbidden(why) => (Code::PermissionDenied, why),
+            ConsoleError::NotFound(why) => (Code::NotFound, why),
+            ConsoleError::Conflict(why) => (Code::FailedPrecondition, why),
+            ConsoleError::TooMany(why) => (Code::ResourceExhausted, why),
+            ConsoleError::Unavailable(why) => (Code::Unavailable, why),
+            ConsoleError::Internal(why) => return Status::internal(why),
+        };
+        Status::with_details(code, why.as_str(), serde_json::json!(why.id()).to_string().into())
     }
 }
 
 impl From<Status> for ConsoleError {
     fn from(status: Status) -> ConsoleError {
-        let message = status.message().to_owned();
+        let message =
+            Message::with_id(status.message().into(), serde_json::from_slice(status.details()).ok());
         match status.code() {
             Code::Unauthenticated => ConsoleError::Token(message),
             Code::PermissionDenied => ConsoleError::Forbidden(message),
             Code::NotFound => ConsoleError::NotFound(message),
             Code::FailedPrecondition => ConsoleError::Conflict(message),
             Code::ResourceExhausted => ConsoleError::TooMany(message),
-            Code::Internal => ConsoleError::Internal(message),
+            Code::Internal => ConsoleError::Internal(message.into()),
             _ => ConsoleError::unavailable(),
         }
     }
@@ -64,14 +65,14 @@ impl From<Status> for ConsoleError {
 impl From<ServiceError> for ConsoleError {
     fn from(error: ServiceError) -> ConsoleError {
         match error {
-            ServiceError::Revoked => ConsoleError::Token(
-                "the token, or the key of its service account, has been revoked".to_owned(),
-            ),
-            ServiceError::Forbidden => ConsoleError::Forbidden(ServiceError::FORBIDDEN.into()),
-            ServiceError::Refused(refusal) if refusal.class == RefusalClass::NotFound => {
-                ConsoleError::NotFound(refusal.detail.into())
+            ServiceError::Revoked => {
+                ConsoleError::Token("the token, or the key of its service account, has been revoked".into())
             }
-            ServiceError::Refused(refusal) => ConsoleError::Conflict(refusal.detail.into()),
+            ServiceError::Forbidden => ConsoleError::Forbidden(ServiceError::FORBIDDEN),
+            ServiceError::Refused(refusal) if refusal.class == RefusalClass::NotFound => {
+                ConsoleError::NotFound(refusal.detail)
+            }
+            ServiceError::Refused(refusal) => ConsoleError::Conflict(refusal.detail),
             ServiceError::Fault(Fault::Internal(message)) => ConsoleError::Internal(message),
             other => {
                 tracing::debug!(error = %other, "console temporarily unavailable");
@@ -83,20 +84,24 @@ impl From<ServiceError> for ConsoleError {
 
 impl ConsoleError {
     pub(super) fn unavailable() -> ConsoleError {
-        ConsoleError::Unavailable(
-            "the control plane is changing its leader; open a new console in a few seconds".to_owned(),
-        )
+        ConsoleError::Unavailable(message!(
+            "console.election-in-progress",
+            "the control plane is changing its leader; open a new console in a few seconds"
+        ))
     }
 
     pub(super) fn host_unreachable() -> ConsoleError {
-        ConsoleError::Unavailable(
+        ConsoleError::Unavailable(message!(
+            "console.host-unreachable",
             "the instance's host is currently unreachable, although the instance may still be running; try again later"
-                .to_owned(),
-        )
+        ))
     }
 
     pub(super) fn off(urn: &rempart_api::Urn) -> ConsoleError {
-        ConsoleError::Conflict(format!("{urn} is off; start it first (its serial log is still available)"))
+        ConsoleError::Conflict(message!(
+            "console.instance-off",
+            "{urn} is off; start it first (its serial log is still available)"
+        ))
     }
 }
 
@@ -106,17 +111,19 @@ mod tests {
 
     #[test]
     fn leader_refusal_survives_relaying() {
-        let message = || "why".to_owned();
+        let message = || Message::from("why");
         for refused in [
             ConsoleError::Token(message()),
             ConsoleError::Forbidden(message()),
             ConsoleError::NotFound(message()),
             ConsoleError::Conflict(message()),
             ConsoleError::TooMany(message()),
-            ConsoleError::Internal(message()),
+            ConsoleError::Internal(message().into()),
             ConsoleError::unavailable(),
         ] {
             assert_eq!(ConsoleError::from(Status::from(refused.clone())), refused);
         }
+        let relayed = ConsoleError::from(Status::from(ConsoleError::from(ServiceError::Forbidden)));
+        assert!(matches!(relayed, ConsoleError::Forbidden(why) if why.id() == ServiceError::FORBIDDEN.id()));
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use rempart_model::message;
 use uuid::Uuid;
 
 use super::refused::ConsoleError;
@@ -36,13 +37,15 @@ impl ConsoleSlots {
     pub(super) fn take(&self, caller: &str, instance: Option<Uuid>) -> Result<ConsoleSlot, ConsoleError> {
         let mut counts = self.0.lock();
         if counts.callers.get(caller).is_some_and(|count| *count >= MAX_PER_CALLER) {
-            return Err(ConsoleError::TooMany(format!(
+            return Err(ConsoleError::TooMany(message!(
+                "console.subject-limit",
                 "you already have {MAX_PER_CALLER} consoles open, the limit per subject; close one first"
             )));
         }
         if instance.and_then(|uid| counts.instances.get(&uid)).is_some_and(|count| *count >= MAX_PER_INSTANCE)
         {
-            return Err(ConsoleError::Conflict(format!(
+            return Err(ConsoleError::Conflict(message!(
+                "console.instance-limit",
                 "this instance already has {MAX_PER_INSTANCE} consoles open, the limit per instance; close one first"
             )));
         }

@@ -32,7 +32,6 @@ use super::problem::ApiError;
 use super::{caller, uncached};
 use crate::auth::AuthError;
 use crate::console::{ConsoleError, ConsoleKind, ConsoleStream};
-use crate::service::ServiceError;
 
 /// Path of a console of one kind.
 pub(super) const CONSOLE: &str =
@@ -153,26 +152,21 @@ impl From<ConsoleError> for ApiError {
     fn from(refused: ConsoleError) -> ApiError {
         use ProblemType as P;
         use StatusCode as S;
-        let (status, class) = match &refused {
-            ConsoleError::Token(why) => return ApiError::Unauthenticated(AuthError::invalid(why.clone())),
-            // Only the text crosses between controllers, but an outsider must get the same response as on any other route.
-            ConsoleError::Forbidden(why) if ServiceError::FORBIDDEN == *why => {
-                return ApiError::Service(ServiceError::Forbidden);
-            }
+        let (status, class, why) = match refused {
+            ConsoleError::Token(why) => return ApiError::Unauthenticated(AuthError::invalid(why)),
             ConsoleError::Forbidden(why) => {
-                let forbidden = ApiError::Custom(S::FORBIDDEN, P::Forbidden, why.clone().into());
-                return ApiError::Coded(ErrorCode::PermissionDenied, Box::new(forbidden));
+                return ApiError::Coded(ErrorCode::PermissionDenied, Box::new(super::users::forbidden(why)));
             }
-            ConsoleError::NotFound(_) => (S::NOT_FOUND, P::ResourceNotFound),
-            ConsoleError::Conflict(_) => (S::CONFLICT, P::ResourceConflict),
-            ConsoleError::TooMany(_) => (S::TOO_MANY_REQUESTS, P::ResourceConflict),
-            ConsoleError::Unavailable(_) => (S::SERVICE_UNAVAILABLE, P::InternalServerError),
-            ConsoleError::Internal(_) => {
-                tracing::error!(error = %refused, "failed to open a console");
+            ConsoleError::NotFound(why) => (S::NOT_FOUND, P::ResourceNotFound, why),
+            ConsoleError::Conflict(why) => (S::CONFLICT, P::ResourceConflict, why),
+            ConsoleError::TooMany(why) => (S::TOO_MANY_REQUESTS, P::ResourceConflict, why),
+            ConsoleError::Unavailable(why) => (S::SERVICE_UNAVAILABLE, P::InternalServerError, why),
+            ConsoleError::Internal(error) => {
+                tracing::error!(error, "failed to open a console");
                 return ApiError::internal();
             }
         };
-        ApiError::Custom(status, class, refused.to_string().into())
+        ApiError::Custom(status, class, why)
     }
 }
 

@@ -82,7 +82,7 @@ pub(super) async fn read_file(context: RequestContext, mut request: HttpRequest)
         context.settings.service.check_right(context.id, caller.clone(), call).await?;
     }
     let file = context.settings.blobs.outgoing(&urn).map_err(|why| {
-        let message = format!("{urn} {why}");
+        let message = format!("{urn} {why}").into();
         match why {
             ExportError::Unknown => ConsoleError::NotFound(message).into(),
             ExportError::Incomplete | ExportError::OnHost | ExportError::InBackup => {

@@ -7,8 +7,9 @@ use rempart_api::dry_run::{
     DryRun, DryRunAnswer, DryRunReport, MAX_WRITES, PlannedRequest, RightsQuery, Verdict, Write,
 };
 use rempart_api::fields::UnknownField;
-use rempart_api::migration::{MovePreview, MoveRequest, name_for};
+use rempart_api::migration::{MoveRequest, name_for};
 use rempart_api::{Kind, Urn, abridge, json};
+use rempart_model::messages::MessageIds;
 use rempart_model::{HostAction, message, preview_drain, preview_migration};
 use serde::de::DeserializeOwned;
 
@@ -33,7 +34,8 @@ fn preview(
     region: &str,
     caller: &Caller,
     request: MoveRequest,
-) -> Result<MovePreview, ApiError> {
+) -> Result<serde_json::Value, ApiError> {
+    let mut ids = MessageIds::default();
     let preview = match request {
         MoveRequest::Drain { host, fallback } => {
             rempart_api::check_short_name(&host)
@@ -41,18 +43,18 @@ fn preview(
             let urn = Urn::global(Kind::Host, &host);
             let call = Call::Host { urn, if_unmodified_since: None, action: HostAction::Drain(fallback) };
             run.write(caller, call)?;
-            preview_drain(run.state(), &host)
+            preview_drain(run.state(), &host, &mut ids)
         }
         MoveRequest::Migration(spec) => {
             let urn = Urn::global(Kind::Migration, &name_for("preview", uuid::Uuid::now_v7()));
             let mut call = RouteTarget::Item(urn.clone()).call(&Method::PUT)?;
             call.set_body(body::read_put(&urn, region, &serde_json::json!({ "spec": spec }), None)?.0);
             run.write(caller, call)?;
-            preview_migration(run.state(), &urn)
+            preview_migration(run.state(), &urn, &mut ids)
         }
     };
     let missing = || service::Fault::Internal("the previewed request left no record".to_owned());
-    preview.ok_or_else(|| ApiError::Service(ServiceError::Fault(missing())))
+    Ok(ids.attach(preview.ok_or_else(|| ServiceError::Fault(missing()))?))
 }
 
 pub(super) async fn answer_writes(context: RequestContext, request: HttpRequest) -> HttpResult {
@@ -64,21 +66,20 @@ pub(super) async fn answer_writes(context: RequestContext, request: HttpRequest)
     check_count(writes.len(), "writes")?;
     let mut run = settings.service.dry_run().await?;
     let region = settings.service.region();
-    let mut answers = Vec::with_capacity(writes.len());
+    let (mut answers, mut ids) = (Vec::with_capacity(writes.len()), MessageIds::default());
     for write in writes {
         let mut unknown_fields = Vec::new();
         let refused =
             validate_write(&mut run, &region, (&caller, &head.headers), &write, &mut unknown_fields).err();
-        let problem = refused.map(|failure| failure.into_problem(&write.path, settings.statuses));
+        let problem = refused.map(|failure| failure.into_problem(&write.path, settings.statuses, &mut ids));
         answers.push(Verdict { path: abridge::value(&write.path).into_owned(), problem, unknown_fields });
         // Yield to other requests.
         tokio::task::consume_budget().await;
     }
     let mut report = DryRunReport::default();
     report.answers = answers;
-    (report.warnings, report.warning_ids) =
-        run.warnings(&caller).iter().map(|warning| (warning.to_string(), warning.id())).unzip();
-    Ok(axum::Json(report).into_response())
+    report.warnings = run.warnings(&caller).into_iter().map(|warning| ids.text(warning)).collect();
+    Ok(axum::Json(ids.attach(report)).into_response())
 }
 
 pub(super) async fn answer_permissions(context: RequestContext, request: HttpRequest) -> HttpResult {
@@ -88,15 +89,16 @@ pub(super) async fn answer_permissions(context: RequestContext, request: HttpReq
     let RightsQuery { requests } = parse(&read(&head.headers, body).await?, shape)?;
     check_count(requests.len(), "requests")?;
     let run = context.settings.service.dry_run().await?;
-    let mut answers = Vec::with_capacity(requests.len());
+    let (mut answers, mut ids) = (Vec::with_capacity(requests.len()), MessageIds::default());
     for request in requests {
         let refused = check_right(&run, &caller, &request).err();
-        let problem = refused.map(|failure| failure.into_problem(&request.path, context.settings.statuses));
+        let problem =
+            refused.map(|failure| failure.into_problem(&request.path, context.settings.statuses, &mut ids));
         let path = abridge::value(&request.path).into_owned();
         answers.push(Verdict { path, problem, unknown_fields: Vec::new() });
         tokio::task::yield_now().await;
     }
-    Ok(axum::Json(DryRunAnswer { answers }).into_response())
+    Ok(axum::Json(ids.attach(DryRunAnswer { answers })).into_response())
 }
 
 fn parse<T: DeserializeOwned>(bytes: &[u8], shape: &str) -> Result<T, ApiError> {

@@ -182,8 +182,7 @@ fn parse_watch(query: &str, headers: &HeaderMap) -> Result<WatchScope, ApiError>
                 urns.push(urn);
             }
             "labels" if !value()?.is_empty() => {
-                selector =
-                    Some(Selector::parse(&value()?).map_err(|error| refuse(error.to_string().into()))?);
+                selector = Some(Selector::parse(&value()?).map_err(|error| refuse(error.into()))?);
             }
             "after" if !value()?.is_empty() => {
                 after = Some(value()?.parse().map_err(|_| refuse("must be the index of an event".into()))?);

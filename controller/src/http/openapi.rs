@@ -28,6 +28,7 @@ mod cluster;
 mod download;
 mod dry_run;
 mod events;
+mod message_ids;
 mod metrics;
 mod operate;
 mod orphans;
@@ -66,6 +67,7 @@ pub(super) fn document() -> Value {
     dry_run::add(&mut paths, &mut schemas);
     workflow::add(&mut paths, &mut schemas);
     session::add(&mut paths, &mut schemas);
+    message_ids::add(&mut schemas);
     let problem = schemas.subschema_for::<Problem>();
     let tags = Vec::from_iter(Provider::all().map(|provider| json!({ "name": provider.name() })));
     let quota_items = Countable::all()

@@ -9,6 +9,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use rempart_api::message::MessageId;
 use rempart_api::{ErrorCode, Problem, ProblemSource, ProblemType};
+use rempart_model::messages::MessageIds;
 use rempart_model::{Message, RefusalClass, message};
 
 use crate::auth::AuthError;
@@ -81,9 +82,10 @@ impl ApiError {
         }
     }
 
-    /// Converts the failure into a problem.
-    pub(super) fn into_problem(self, path: &str, table: StatusTable) -> Problem {
-        self.problem_response(path, table).problem
+    /// Converts the failure into a problem that is part of another response.
+    pub(super) fn into_problem(self, path: &str, table: StatusTable, ids: &mut MessageIds) -> Problem {
+        let ProblemResponse { problem, detail_id, .. } = self.problem_response(path, table);
+        Problem { detail: ids.text(Message::with_id(problem.detail, detail_id)), ..problem }
     }
 
     pub(super) fn into_response(self, path: &str, table: StatusTable) -> Response {
@@ -140,7 +142,7 @@ impl ApiError {
             ApiError::Unauthenticated(AuthError { why, had_token }) => {
                 // RFC 6750: a request without a token gets no error code.
                 challenge = if had_token { INVALID_TOKEN } else { NO_TOKEN };
-                (S::UNAUTHORIZED, P::Unauthorized, why.into())
+                (S::UNAUTHORIZED, P::Unauthorized, why)
             }
             ApiError::NoRoute(why) => (S::NOT_FOUND, P::ResourceNotFound, why),
             ApiError::MethodNotAllowed(allowed) => {

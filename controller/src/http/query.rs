@@ -55,8 +55,7 @@ pub(super) fn page(query: &str, headers: &HeaderMap) -> Result<Page, ApiError> {
             "name" if !value.is_empty() => page.name = Some(value.to_ascii_lowercase()),
             "skipToken" if !value.is_empty() => page.skip_token = Some(value.into_owned()),
             "labels" if !value.is_empty() => {
-                page.selector =
-                    Some(Selector::parse(&value).map_err(|error| refuse(error.to_string().into()))?);
+                page.selector = Some(Selector::parse(&value).map_err(|error| refuse(error.into()))?);
             }
             _ => {}
         }

@@ -217,7 +217,10 @@ pub(super) async fn check_not_ended(
     if holds {
         Ok(())
     } else {
-        Err(ApiError::Unauthenticated(AuthError::invalid("the session has ended; sign in again".to_owned())))
+        Err(ApiError::Unauthenticated(AuthError::invalid(message!(
+            "auth.session-ended",
+            "the session has ended; sign in again"
+        ))))
     }
 }
 

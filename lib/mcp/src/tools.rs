@@ -179,11 +179,11 @@ fn tool(name: &str, description: &str, properties: &Value, required: &[&str], hi
 /// Removes the message ids from a resource, an explanation or a trace. They would only repeat its texts in the assistant's context.
 pub fn without_message_ids(mut response: Value) -> Value {
     let Value::Object(members) = &mut response else { return response };
-    members.retain(|name, _| !["messageId", "waitsForId", "nextId"].contains(&name.as_str()));
+    members.retain(|name, _| !["blockedId", "messageId", "waitsForId", "nextId"].contains(&name.as_str()));
     for (name, value) in members {
         match (name.as_str(), value) {
-            ("status" | "step", value) => *value = without_message_ids(value.take()),
-            ("steps", Value::Array(steps)) => {
+            ("status" | "step" | "drain" | "failover", value) => *value = without_message_ids(value.take()),
+            ("steps" | "remaining" | "routes" | "rules" | "conditions", Value::Array(steps)) => {
                 steps.iter_mut().for_each(|step| *step = without_message_ids(step.take()))
             }
             _ => {}

@@ -10,7 +10,7 @@ use crate::tree::{SourceFile, SourceTree};
 /// The workspace's crates, each with the workspace crates that it may depend on.
 const CRATES: &[(&str, &[&str])] = &[
     ("rempart-tls-verifier", &[]),
-    ("rempart-api", &["rempart-tls-verifier"]),
+    ("rempart-api", &["rempart-macros", "rempart-tls-verifier"]),
     ("rempart-proto", &[]),
     ("rempart-daemon", &[]),
     ("rempart-identity", &["rempart-proto", "rempart-tls-verifier"]),
@@ -37,8 +37,8 @@ const CRATES: &[(&str, &[&str])] = &[
     ),
     // Our replacement for a third-party crate: `controller/no-histograms`.
     ("base2histogram", &[]),
-    ("rempart-message-macro", &[]),
-    ("rempart-model", &["rempart-api", "rempart-message-macro"]),
+    ("rempart-macros", &[]),
+    ("rempart-model", &["rempart-api", "rempart-macros"]),
     (
         "rempart-controller",
         &[

@@ -37,10 +37,7 @@ const FOREIGN_KINDS: Exceptions = &[
     // The parts of an endpoint.
     ("inference", "Certificate Nic PublicIp SecurityGroup"),
     // Released checks and effects whose order is frozen, and the commands for members.
-    (
-        "apply",
-        "Backup BackupBucket BackupTarget Certificate InstanceSku Model NetworkSku Role RoleAssignment Snapshot",
-    ),
+    ("apply", "Backup BackupBucket BackupTarget InstanceSku Model NetworkSku Role RoleAssignment Snapshot"),
     ("apply", "StorageSku Subnet User"),
     // These combine the features.
     ("audit", "Nic PublicIp SecurityGroup"),
@@ -71,6 +68,13 @@ fn kinds_by_spec(tree: &SourceTree) -> BTreeMap<&str, &str> {
     .collect()
 }
 
+/// Returns the kinds that the fields of a spec type refer to.
+fn declared_targets<'a>(tree: &'a SourceTree, spec: &str) -> Vec<&'a str> {
+    let head = format!("pub struct {spec} {{");
+    let fields = tree.below("api/src/").filter_map(|file| file.text.split_once(&head)?.1.split("\n}").next());
+    fields.flat_map(|fields| words_after(fields, "#[reference(")).map(|(_, kind)| kind).collect()
+}
+
 pub(crate) fn rule(tree: &SourceTree) -> Vec<Finding> {
     check(tree, FOREIGN_KINDS)
 }
@@ -82,7 +86,8 @@ fn check(tree: &SourceTree, exceptions: Exceptions) -> Vec<Finding> {
     let (kinds, mut allowed, mut named) = (kinds_by_spec(tree), BTreeSet::new(), BTreeMap::new());
     for (file, code) in &files {
         let module = file.path[MODEL.len()..].split(['/', '.']).next().unwrap_or_default();
-        let own = words_after(code, "impl SpecRules for ").filter_map(|(_, spec)| kinds.get(spec).copied());
+        let own = words_after(code, "impl SpecRules for ")
+            .flat_map(|(_, spec)| declared_targets(tree, spec).into_iter().chain(kinds.get(spec).copied()));
         let links = code.split("fn links(").skip(1).filter_map(|rest| rest.split("\n    }").next());
         let linked = links.flat_map(|body| words_after(body, "Kind::")).map(|(_, kind)| kind);
         allowed.extend(own.chain(linked).map(|kind| (module, kind)));

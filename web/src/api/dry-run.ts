@@ -45,7 +45,7 @@ export async function checkPermission({ method, path }: RequiredPermission): Pro
   }
   const position = batch.requests.push({ method, path }) - 1;
   const problem = (await batch.answers)[position]?.problem;
-  return problem?.status === 403 ? localiseMessage(problem.detail) : undefined;
+  return problem?.status === 403 ? localiseMessage(problem.detail, problem.detailId) : undefined;
 }
 
 /** Returns the reason if the user lacks all of these permissions. Returns `undefined` while unknown; the API enforces them anyway. */

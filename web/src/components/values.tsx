@@ -1,5 +1,6 @@
 // The ways in which facts and table cells present a value.
 
+import type { MessageId } from "rempart-api";
 import { ApiMessage } from "../messages";
 import { CopyButton } from "./commands";
 import { ago, dateTime } from "./format";
@@ -29,8 +30,8 @@ export const Chips = ({ texts }: { texts: readonly string[] }) =>
   ));
 
 /** A message of the API, below the state that it explains. */
-export const MessageCaption = ({ text }: { text: string | undefined }) => (
+export const MessageCaption = ({ text, id }: { text: string | undefined; id?: MessageId | undefined }) => (
   <small class="caption">
-    <ApiMessage>{text}</ApiMessage>
+    <ApiMessage id={id}>{text}</ApiMessage>
   </small>
 );

@@ -111,7 +111,7 @@ export async function localiseProblem(
 }
 
 /** Localises a message that has no field errors, such as a WebSocket close reason. */
-export const localiseMessage = async (text: string) => (await localiseProblem(text, [])).message;
+export const localiseMessage = async (text: string, id?: MessageId) => (await localiseProblem(text, [], id)).message;
 
 /** Renders a localised API message inline. */
 export function ApiMessage({ children, id }: { children: string | undefined; id?: MessageId | undefined }) {

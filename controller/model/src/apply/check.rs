@@ -16,7 +16,7 @@ use crate::core::command::PutCommand;
 use crate::core::conflicts::Operation;
 use crate::core::default_skus;
 use crate::core::object::{Detail, Object};
-use crate::core::refusal::{FieldError, Refusal, RefusalClass};
+use crate::core::refusal::{Faults as _, FieldError, Refusal, RefusalClass};
 use crate::core::spec::references::{ResolvedReference, identity};
 use crate::core::spec::{IMMUTABLE, IMMUTABLE_WHILE_ON, Link, LinkStrength, Mutability, Spec};
 use crate::core::state::{SHARED_TENANT, canonical_tenant};
@@ -37,10 +37,10 @@ impl Tx {
         let (mut faults, mut conflicts) = (Vec::new(), Vec::new());
         let urn = &put.urn;
         if put.spec.kind() != urn.kind() {
-            return Err(Refusal::invalid(vec![FieldError::new(
+            return Err(Refusal::invalid_at(
                 "/spec",
                 message!("field.wrong-spec", "is not a valid {} spec", urn.kind()),
-            )]));
+            ));
         }
         let name = if urn.kind().has_short_name() {
             rempart_api::check_short_name(urn.name())
@@ -52,16 +52,16 @@ impl Tx {
         }
         if urn.kind() == Kind::Tenant && canonical_tenant(urn.name()) != urn.name() {
             let why = message!("tenant.alias", "{:?} is an alias of tenant {SHARED_TENANT:?}", urn.name());
-            faults.push(FieldError::new("/metadata/name", why));
+            faults.add("/metadata/name", why);
         }
         if matches!(&put.spec, Spec::Tenant(spec) if spec.suspended) && urn.name() == SHARED_TENANT {
-            faults.push(FieldError::new(
+            faults.add(
                 "/spec/suspended",
                 message!("tenant.shared-not-suspendable", "the shared tenant cannot be suspended"),
-            ));
+            );
         }
         if let Err(error) = name {
-            faults.push(FieldError::new("/metadata/name", error.to_string()));
+            faults.add("/metadata/name", error.to_string());
         }
         check_map(&mut faults, "/labels", &put.labels, 63);
         check_map(&mut faults, "/annotations", &put.annotations, 1024);
@@ -102,7 +102,7 @@ impl Tx {
                 put.extensions.get(start).is_some_and(|text| old.extensions.get(start) != Some(text))
             };
             if old.filter(|_| copies).as_ref().is_some_and(is_new) {
-                faults.push(FieldError::new("/extensions", message!(_, "{start} {IMMUTABLE}")));
+                faults.add("/extensions", message!(_, "{start} {IMMUTABLE}"));
             }
         }
         for key in put.extensions.keys().filter(|key| !is_known(key)) {
@@ -185,16 +185,16 @@ impl Tx {
                     if old == new || old_target.is_some() && old_target == new_target => {}
                 (Some((.., Mutability::ImmutableWhileOn)), _)
                 | (None, Some((.., Mutability::ImmutableWhileOn))) => {
-                    conflicts.push(FieldError::new(pointer.clone(), IMMUTABLE_WHILE_ON));
+                    conflicts.add(pointer.clone(), IMMUTABLE_WHILE_ON);
                 }
                 (Some(_), _) if put.urn.kind() == Kind::Instance && pointer == "/spec/skuRef" => {
                     let why = message!(
                         "field.use-resize",
                         "cannot be changed by an update; resize the instance instead: rempart resize NAME --sku SKU"
                     );
-                    faults.push(FieldError::new(pointer.clone(), why));
+                    faults.add(pointer.clone(), why);
                 }
-                (Some(_), _) | (None, Some(_)) => faults.push(FieldError::new(pointer.clone(), IMMUTABLE)),
+                (Some(_), _) | (None, Some(_)) => faults.add(pointer.clone(), IMMUTABLE),
                 (None, None) => {}
             }
         }
@@ -236,7 +236,7 @@ impl Tx {
             let target = match target {
                 Ok(target) => target,
                 Err(error) => {
-                    faults.push(FieldError::new(link.pointer, error.to_string()));
+                    faults.add(link.pointer, error.to_string());
                     continue;
                 }
             };
@@ -249,25 +249,23 @@ impl Tx {
                 _ => match found {
                     // A security group may refer to itself, even at creation.
                     None if target == put.urn => {}
-                    None => faults.push(FieldError::new(
-                        link.pointer.clone(),
-                        message!("resource.not-found", "{target} does not exist"),
-                    )),
+                    None => faults
+                        .add(link.pointer.clone(), message!("resource.not-found", "{target} does not exist")),
                     Some(found) if found.is_deleting() => {
-                        faults.push(FieldError::new(
+                        faults.add(
                             link.pointer.clone(),
                             message!("resource.deleting", "{target} is being deleted"),
-                        ));
+                        );
                     }
                     Some(_) => {}
                 },
             }
             if link.strength == LinkStrength::Strong {
                 if shared && put.urn.tenant() != SHARED_TENANT {
-                    faults.push(FieldError::new(
+                    faults.add(
                         link.pointer.clone(),
                         message!("resource.other-tenant", "{target} belongs to another tenant"),
-                    ));
+                    );
                 }
                 // Snapshots do not count as users of a volume.
                 let mut users = self
@@ -300,12 +298,11 @@ impl Tx {
                         },
                     );
                 }
-                // Several ports of a load balancer may share a certificate.
-                if !strong.insert(target.clone()) && link.kind != Kind::Certificate {
-                    faults.push(FieldError::new(
+                if !strong.insert(target.clone()) && !link.repeatable {
+                    faults.add(
                         link.pointer,
                         message!("resource.duplicate", "{target} is listed more than once"),
-                    ));
+                    );
                 }
             }
         }
@@ -358,19 +355,16 @@ fn check_map(faults: &mut Vec<FieldError>, pointer: &str, map: &StringMap, max: 
         let length = value.chars().count();
         if length > max {
             let truncated: String = key.chars().take(63).collect();
-            faults.push(FieldError::new(
+            faults.add(
                 pointer,
                 message!(
                     "field.value-too-long",
                     "the value of {truncated:?} has {length} characters; the maximum is {max}"
                 ),
-            ));
+            );
         }
         if key.is_empty() || key.chars().count() > 256 {
-            faults.push(FieldError::new(
-                pointer,
-                message!("field.key-length", "keys must have 1 to 256 characters"),
-            ));
+            faults.add(pointer, message!("field.key-length", "keys must have 1 to 256 characters"));
         }
     }
 }

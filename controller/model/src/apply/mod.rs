@@ -26,7 +26,7 @@ use crate::core::command::sessions::SessionCommand;
 use crate::core::command::{Command, FoundCommand, MigrationCommand, ReportCommand};
 use crate::core::envelope::Envelope;
 use crate::core::planted::planted;
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, Refusal};
 use crate::core::spec::Spec;
 use crate::core::state::{State, WINDOW};
 use crate::core::tx::{CREATED_PHASES, ObjectChange, Tx};
@@ -237,13 +237,11 @@ impl Tx {
         let region = RegionSpec { available_zones: founding.zones.clone(), providers: Vec::new() };
         let mut faults = Vec::new();
         if let Err(error) = rempart_api::check_short_name(&founding.region) {
-            faults.push(FieldError::new("/region", error.to_string()));
+            faults.add("/region", error.to_string());
         }
         let spec = Spec::from(region);
         spec.rules().check(&self.state, &mut faults);
-        if !faults.is_empty() {
-            return Err(Refusal::invalid(faults));
-        }
+        faults.into_result()?;
         self.state.core.cluster_id = Some(founding.cluster_id);
         self.state.core.incarnation = 1;
         self.state.core.region = founding.region.as_str().into();

@@ -5,13 +5,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rempart_api::fields::inlined_schema;
 use rempart_api::region::RegionSpec;
 use rempart_api::{Kind, Urn};
 
 use crate::core::command::PutCommand;
 use crate::core::object::{Detail, Object};
-use crate::core::refusal::{FieldError, Refusal, list_names};
+use crate::core::refusal::{Faults as _, FieldError, Refusal, list_names};
 use crate::core::spec::{Admission, Admitted, SpecRules, check_count, without};
 use crate::core::state::State;
 use crate::core::tx::Tx;
@@ -24,11 +23,11 @@ impl Tx {
             let why = format!(
                 "must be {region}, the only region of this control plane; other regions cannot be created or changed here"
             );
-            faults.push(FieldError::new("/metadata/name", why));
+            faults.add("/metadata/name", why);
         }
         for (pointer, map) in [("/labels", &put.labels), ("/annotations", &put.annotations)] {
             if !map.is_empty() {
-                faults.push(FieldError::new(pointer, "are not supported on a region; omit them"));
+                faults.add(pointer, "are not supported on a region; omit them");
             }
         }
     }
@@ -57,20 +56,18 @@ impl Tx {
 /// Everything in a zone, hosts first.
 fn objects_in_zone<'a>(state: &'a State, zone: &'a str) -> impl Iterator<Item = &'a Object> + 'a {
     let kinds = [Kind::Host].into_iter().chain(Kind::stored().filter(|kind| *kind != Kind::Host));
-    let has_zone =
-        |kind: &Kind| inlined_schema(*kind).is_some_and(|spec| spec["properties"].get("zone").is_some());
-    let all = kinds.filter(has_zone).flat_map(|kind| state.of_kind(kind)).map(|object| &**object);
+    let all = kinds.flat_map(|kind| state.of_kind(kind)).map(|object| &**object);
     all.filter(move |object| object.spec.zone() == Some(zone))
 }
 
 impl SpecRules for RegionSpec {
-    without!(links, secrets, zone, usage, status, explain, dependents);
+    without!(secrets, zone, usage, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/availableZones", self.available_zones.len(), 1, 32);
         for (position, zone) in self.available_zones.iter().enumerate() {
             if let Err(error) = rempart_api::check_zone(zone) {
-                faults.push(FieldError::new(format!("/spec/availableZones/{position}"), error.to_string()));
+                faults.add(format!("/spec/availableZones/{position}"), error.to_string());
             }
         }
     }
@@ -80,10 +77,10 @@ impl SpecRules for RegionSpec {
         let mut before = BTreeSet::new();
         for (position, zone) in self.available_zones.iter().enumerate() {
             if !before.insert(zone) {
-                faults.push(FieldError::new(
+                faults.add(
                     format!("/spec/availableZones/{position}"),
                     message!("field.listed-twice", "is listed more than once"),
-                ));
+                );
             }
         }
     }

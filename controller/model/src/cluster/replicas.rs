@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::{ReplicaCommand, ReplicaIntent};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::Refusal;
 use crate::core::tx::Tx;
 
 /// Longest address: a DNS name has 253 characters at most (RFC 1035).
@@ -49,8 +49,5 @@ fn check_address(address: &str) -> Result<(), Refusal> {
     if is_address {
         return Ok(());
     }
-    Err(Refusal::invalid(vec![FieldError::new(
-        "/spec/address",
-        "must be the HOST:PORT of the controller's internal listener",
-    )]))
+    Err(Refusal::invalid_at("/spec/address", "must be the HOST:PORT of the controller's internal listener"))
 }

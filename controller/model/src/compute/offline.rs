@@ -24,7 +24,7 @@ use crate::core::object::instance::is_on;
 use crate::core::object::{
     Detail, InstanceDetail, Object, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize,
 };
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::tx::{Deletion as _, Tx};
 use crate::core::version::ClusterVersion;
@@ -37,7 +37,7 @@ impl Tx {
         instance: &Urn,
         sku_ref: &Reference,
     ) -> Result<InstanceSkuSpec, Refusal> {
-        let at_fault = |why: Message| Refusal::invalid(vec![FieldError::new("/skuRef", why)]);
+        let at_fault = |why: Message| Refusal::invalid_at("/skuRef", why);
         let sku = self.state.resolve(sku_ref, Kind::InstanceSku, instance);
         let sku = sku.map_err(|error| at_fault(error.to_string().into()))?;
         match self.state.get(&sku).filter(|found| !found.is_deleting()).map(|found| &found.spec) {

@@ -9,11 +9,10 @@ use super::Mobility as _;
 use super::explain::explain_instance;
 use crate::core::explanation::{Explanation, FleetCauses};
 use crate::core::object::{DesiredPower, Detail, HostAssignment, InstanceDetail, Object};
-use crate::core::refusal::FieldError;
+use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::secret::check_stored;
 use crate::core::spec::{
-    Admission, Admitted, Link, LinkStrength, Spec, SpecRules, StatusFields, check_range, check_same,
-    check_text, check_zone, without,
+    Admission, Admitted, Spec, SpecRules, StatusFields, check_range, check_text, check_zone, without,
 };
 use crate::core::state::State;
 use crate::core::state::usage::UsageSums;
@@ -27,10 +26,10 @@ impl SpecRules for InstanceSpec {
         check_zone(state, faults, "/spec/zone", &self.zone);
         let keys = self.ssh_keys.as_deref().unwrap_or_default();
         if keys.len() > 32 {
-            faults.push(FieldError::new(
+            faults.add(
                 "/spec/sshKeys",
                 message!("instance.too-many-keys", "must have at most 32 keys; got {}", keys.len()),
-            ));
+            );
         }
         for (position, key) in keys.iter().enumerate() {
             check_text(faults, format!("/spec/sshKeys/{position}"), key, 4096);
@@ -43,51 +42,16 @@ impl SpecRules for InstanceSpec {
         }
         let volumes = self.data_volumes.as_deref().unwrap_or_default();
         if volumes.len() > 64 {
-            faults.push(FieldError::new(
+            faults.add(
                 "/spec/dataVolumes",
                 message!("instance.too-many-volumes", "must have at most 64 volumes; got {}", volumes.len()),
-            ));
+            );
         }
         let nics = self.additional_nic_refs.as_deref().unwrap_or_default();
         if nics.len() > 16 {
             let why = message!("instance.too-many-nics", "must have at most 16 NICs; got {}", nics.len());
-            faults.push(FieldError::new("/spec/additionalNicRefs", why));
+            faults.add("/spec/additionalNicRefs", why);
         }
-    }
-
-    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
-        check_same(faults, "/spec/zone", &old.zone, &self.zone);
-    }
-
-    fn links(&self) -> Vec<Link<'_>> {
-        let mut links = vec![
-            Link::new("/spec/skuRef", &self.sku_ref, Kind::InstanceSku, LinkStrength::AtPut).fixed(),
-            Link::new(
-                "/spec/bootVolume/deviceRef",
-                &self.boot_volume.device_ref,
-                Kind::BlockStorage,
-                LinkStrength::Strong,
-            )
-            .exclusive()
-            .fixed_while_on(),
-        ];
-        links.extend(self.data_volumes.iter().flatten().enumerate().map(|(position, volume)| {
-            Link::new(
-                format!("/spec/dataVolumes/{position}/deviceRef"),
-                &volume.device_ref,
-                Kind::BlockStorage,
-                LinkStrength::Strong,
-            )
-            .exclusive()
-        }));
-        let nic = |pointer, nic| Link::new(pointer, nic, Kind::Nic, LinkStrength::Strong).exclusive();
-        links.extend(self.primary_nic_ref.as_ref().map(|primary| nic("/spec/primaryNicRef".into(), primary)));
-        let additional = self.additional_nic_refs.iter().flatten().enumerate();
-        links.extend(additional.map(|(at, other)| nic(format!("/spec/additionalNicRefs/{at}"), other)));
-        links.extend(self.security_group_ref.as_ref().map(|group| {
-            Link::new("/spec/securityGroupRef", group, Kind::SecurityGroup, LinkStrength::Strong)
-        }));
-        links
     }
 
     fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
@@ -171,7 +135,7 @@ impl SpecRules for InstanceSpec {
 }
 
 impl SpecRules for InstanceSkuSpec {
-    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+    without!(secrets, zone, admit, usage, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/vCPU", self.vcpu.into(), 1, 60);
@@ -179,7 +143,7 @@ impl SpecRules for InstanceSkuSpec {
         let Some(gpus) = &self.gpu else { return };
         check_range(faults, "/spec/gpu/count", gpus.count.into(), 1, gpu::MAX_PER_INSTANCE.into());
         if let Err(error) = check_short_name(&gpus.model) {
-            faults.push(FieldError::new("/spec/gpu/model", error.to_string()));
+            faults.add("/spec/gpu/model", error.to_string());
         }
         if let Some(vendor) = &gpus.vendor {
             check_text(faults, "/spec/gpu/vendor", vendor, 64);

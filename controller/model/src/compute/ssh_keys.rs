@@ -6,14 +6,14 @@ use rempart_api::ssh_key::{SshKeySpec, check_public_keys};
 
 use crate::core::command::PutCommand;
 use crate::core::object::{Detail, Object};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{Spec, SpecRules, StatusFields, check_same, without};
 use crate::core::state::State;
 
 const PUBLIC_KEY: &str = "/spec/publicKey";
 
 impl SpecRules for SshKeySpec {
-    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+    without!(secrets, zone, admit, usage, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         faults.extend(self.fingerprint().err().map(|why| FieldError::new(PUBLIC_KEY, why.to_string())));
@@ -41,7 +41,7 @@ pub fn check_ssh_keys(state: &State, put: &PutCommand) -> Result<(), Refusal> {
         Spec::Instance(instance) => faults = instance_faults(state, &put.urn, instance),
         _ => {}
     }
-    if faults.is_empty() { Ok(()) } else { Err(Refusal::invalid(faults)) }
+    faults.into_result()
 }
 
 fn instance_faults(state: &State, urn: &Urn, new: &InstanceSpec) -> Vec<FieldError> {

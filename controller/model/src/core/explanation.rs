@@ -10,7 +10,7 @@ use super::state::queries::host_state;
 
 /// Next-step suffix for a host failure.
 pub(crate) const RETRY_SUFFIX: Message =
-    message!("status.retrying", " The operation is retried automatically.");
+    message!("status.retrying", "The operation is retried automatically.");
 
 /// An explanation, with a message for each audience.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,7 +76,7 @@ pub(crate) fn explain_failure(host: &str, failure: &Failure, suffix: Message) ->
         "" => format!("{message}. On host {host}."),
         detail => format!("{message}. Details on host {host}: {detail}"),
     };
-    Explanation::new(&failure.reason, message!(_, "{message}.{suffix}"), operator)
+    Explanation::new(&failure.reason, Message::from(format!("{message}.")).followed_by(suffix), operator)
 }
 
 /// Explains a host problem for an object bound to that host.

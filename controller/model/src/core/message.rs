@@ -2,12 +2,17 @@
 //!
 //! Invariants: ids are never stored, and never affect a comparison; an argument shows nothing that the text does not.
 
+mod ids;
+
 use std::fmt::{self, Display};
 use std::sync::Arc;
 
-use rempart_api::message::{MessageArgument, MessageId, SEQUENCE};
+use rempart_api::message::MessageArgument::{Message as Nested, Text};
+use rempart_api::message::{MessageId, SEQUENCE};
 #[doc(hidden)]
-pub use rempart_message_macro::with_arguments;
+pub use rempart_macros::with_arguments;
+
+pub use ids::MessageIds;
 
 /// Creates a [`Message`] from an id, and from a template and arguments as for `format!`. An argument may be a message itself.
 ///
@@ -32,6 +37,27 @@ macro_rules! message {
     (@argument $format:tt $value:tt) => { $crate::Message::from(format!($format, $value)) };
 }
 
+/// Defines an enum of causes, each with its [`Message`].
+macro_rules! causes {
+    ($(#[$doc:meta])* $visibility:vis enum $name:ident { $($cause:ident $(($($field:ident: $type:ty),+))? => $message:expr,)+ }) => {
+        $(#[$doc])*
+        #[derive(Debug)]
+        $visibility enum $name { $($cause $(($($type),+))?),+ }
+
+        impl $name {
+            $visibility fn message(&self) -> $crate::Message {
+                match self { $(Self::$cause $(($($field),+))? => $message),+ }
+            }
+        }
+
+        impl std::fmt::Display for $name {
+            fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                to.write_str(&self.message())
+            }
+        }
+    };
+}
+
 /// A text for users. It behaves like a string, but `format!` and conversions to `String` drop its id.
 #[derive(Clone)]
 pub struct Message(Content);
@@ -40,7 +66,10 @@ pub struct Message(Content);
 enum Content {
     /// The id and the text of a message without arguments, which can be a constant.
     Fixed(&'static [&'static str; 2]),
-    Built(Arc<(String, Option<MessageId>)>),
+    /// A text, its id and its arguments. Most messages are only compared or shown, so their [`MessageId`] is built on demand.
+    Filled(Arc<(String, &'static str, Vec<Message>)>),
+    /// A plain text, or the message of another controller.
+    Given(Arc<(String, Option<MessageId>)>),
 }
 
 impl Message {
@@ -50,7 +79,7 @@ impl Message {
     }
 
     #[doc(hidden)]
-    pub fn fill(id: &str, template: &str, arguments: &[Message]) -> Message {
+    pub fn fill(id: &'static str, template: &str, arguments: &[Message]) -> Message {
         let mut literals = template.split(['{', '}']).step_by(2);
         let first = literals.next().unwrap_or_default();
         let rest = arguments.iter().zip(literals);
@@ -60,15 +89,12 @@ impl Message {
         }
         let text =
             rest.fold(first.to_owned(), |text, (argument, literal)| text + argument.as_str() + literal);
-        Message::with_id(
-            text,
-            Some(MessageId { id: id.to_owned(), args: arguments.iter().map(Message::to_argument).collect() }),
-        )
+        Message(Content::Filled(Arc::new((text, id, arguments.to_vec()))))
     }
 
     /// Reassembles a message that another controller has sent.
     pub fn with_id(text: String, id: Option<MessageId>) -> Message {
-        Message(Content::Built(Arc::new((text, id))))
+        Message(Content::Given(Arc::new((text, id))))
     }
 
     /// Joins messages with a separator that has no words.
@@ -79,12 +105,7 @@ impl Message {
         if let [only] = &pieces[..] {
             return only.clone();
         }
-        let args = Vec::from_iter(pieces.iter().map(Message::to_argument));
-        let has_id = args.iter().any(|piece| matches!(piece, MessageArgument::Message(_)));
-        Message::with_id(
-            pieces.iter().map(Message::as_str).collect(),
-            has_id.then(|| MessageId { id: SEQUENCE.to_owned(), args }),
-        )
+        Message(Content::Filled(Arc::new((pieces.iter().map(Message::as_str).collect(), SEQUENCE, pieces))))
     }
 
     /// Returns this message and `next`, with a space between them unless one is empty.
@@ -93,19 +114,12 @@ impl Message {
         Message::join([self.clone(), next.into()].into_iter().filter(|part| !part.is_empty()), " ")
     }
 
-    /// Returns this message with `new` in place of its argument `old`.
-    pub(crate) fn replace_argument(&self, old: &Message, new: &Message) -> Message {
-        let mut id = self.id();
-        let arguments = id.iter_mut().flat_map(|id| &mut id.args);
-        arguments.filter(|own| **own == old.to_argument()).for_each(|own| *own = new.to_argument());
-        Message::with_id(self.replace(old.as_str(), new), id)
-    }
-
     /// Returns the English text.
     pub fn as_str(&self) -> &str {
         match &self.0 {
             Content::Fixed([_, text]) => text,
-            Content::Built(built) => &built.0,
+            Content::Filled(filled) => &filled.0,
+            Content::Given(given) => &given.0,
         }
     }
 
@@ -113,18 +127,15 @@ impl Message {
     pub fn id(&self) -> Option<MessageId> {
         match &self.0 {
             Content::Fixed([id, _]) => Some(MessageId { id: (*id).to_owned(), args: Vec::new() }),
-            Content::Built(built) => built.1.clone(),
+            Content::Filled(filled) => {
+                let (_, id, arguments) = &**filled;
+                let argument = |own: &Message| own.id().map_or_else(|| Text(own.to_string()), Nested);
+                let args = Vec::from_iter(arguments.iter().map(argument));
+                let has_id = *id != SEQUENCE || args.iter().any(|piece| matches!(piece, Nested(_)));
+                has_id.then(|| MessageId { id: (*id).to_owned(), args })
+            }
+            Content::Given(given) => given.1.clone(),
         }
-    }
-
-    fn to_argument(&self) -> MessageArgument {
-        let Some(id) = self.id() else { return MessageArgument::Text(self.as_str().to_owned()) };
-        // An optional sentence begins with the space that separates it, which its translation does not have.
-        if id.id != SEQUENCE && self.as_str().starts_with(' ') {
-            let args = vec![MessageArgument::Text(" ".to_owned()), MessageArgument::Message(id)];
-            return MessageArgument::Message(MessageId { id: SEQUENCE.to_owned(), args });
-        }
-        MessageArgument::Message(id)
     }
 }
 

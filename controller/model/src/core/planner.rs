@@ -18,7 +18,7 @@ use super::message::Message;
 use crate::core::command::{BatchCommand, BatchOrigin, BatchStep, DeleteCommand, PutCommand};
 use crate::core::object::{Detail, Object};
 use crate::core::ownership;
-use crate::core::refusal::{FieldError, Refusal, RefusalClass};
+use crate::core::refusal::{Refusal, RefusalClass};
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
 use crate::core::state::{SHARED_TENANT, State};
@@ -91,7 +91,7 @@ pub struct Planner<'a> {
 pub struct Planned {
     /// The batch to propose; `None` if there is nothing to do.
     pub batch: Option<BatchCommand>,
-    /// Its effects, for the caller.
+    /// The batch's effects, for the caller.
     pub changes: Vec<Change>,
     /// Deviations from the request.
     pub warnings: Vec<Message>,
@@ -184,9 +184,8 @@ impl<'a> Planner<'a> {
 
     /// Like [`Planner::put_spec`], from the spec as a client would write it.
     pub(crate) fn put(&self, urn: &Urn, spec: &Value) -> Result<PutCommand, Refusal> {
-        let spec = Spec::parse(urn.kind(), spec).map_err(|error| {
-            Refusal::invalid(vec![FieldError::new(error.pointer, error.message)]).about(urn)
-        })?;
+        let spec = Spec::parse(urn.kind(), spec)
+            .map_err(|error| Refusal::invalid_at(error.pointer, error.message).about(urn))?;
         Ok(self.put_spec(urn, spec))
     }
 

@@ -120,6 +120,11 @@ impl Refusal {
         Refusal::from_field_errors(RefusalClass::Invalid, faults)
     }
 
+    /// Creates a validation refusal for the field at `pointer`.
+    pub(crate) fn invalid_at(pointer: impl Into<String>, why: impl Into<Message>) -> Refusal {
+        Refusal::invalid(vec![FieldError::new(pointer, why)])
+    }
+
     /// Combines field errors into one refusal. The list is truncated, because refusals are stored for retries.
     pub(crate) fn from_field_errors(class: RefusalClass, mut faults: Vec<FieldError>) -> Refusal {
         let untold = faults.len().saturating_sub(MAX_FAULTS);
@@ -187,6 +192,22 @@ impl FieldError {
     /// A fault in an extension.
     pub(crate) fn extension(name: &str, why: impl Into<Message>) -> FieldError {
         FieldError::new(format!("/extensions/{}", name.replace('/', "~1")), why)
+    }
+}
+
+/// The field errors of a request, which are collected so that one refusal names them all.
+pub(crate) trait Faults {
+    fn add(&mut self, pointer: impl Into<String>, why: impl Into<Message>);
+    fn into_result(self) -> Result<(), Refusal>;
+}
+
+impl Faults for Vec<FieldError> {
+    fn add(&mut self, pointer: impl Into<String>, why: impl Into<Message>) {
+        self.push(FieldError::new(pointer, why));
+    }
+
+    fn into_result(self) -> Result<(), Refusal> {
+        if self.is_empty() { Ok(()) } else { Err(Refusal::invalid(self)) }
     }
 }
 

@@ -9,55 +9,26 @@ mod shape;
 mod status;
 mod target;
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rempart_api::{Kind, Reference, Urn};
+use rempart_api::fields::FieldRules as _;
+use rempart_api::{Kind, Urn};
 use serde::{Deserialize, Serialize};
 
 use super::message::Message;
 use super::object::{Detail, Object};
-use super::refusal::FieldError;
+use super::refusal::{Faults as _, FieldError};
 use super::state::State;
 use super::tx::{ObjectChange, Tx};
 use super::version::ClusterVersion;
 pub use references::check_references;
+pub use rempart_api::fields::{Link, LinkStrength, Mutability};
 pub(crate) use rules::{Admission, Admitted, SpecRules, without};
 pub use secret::SEALED_PREFIX;
 pub use shape::{SpecError, SpecErrorKind, read_shape};
 pub(crate) use status::StatusFields;
 pub(crate) use target::ReferenceTarget;
-
-/// A reference in a spec, with its constraints.
-#[derive(Debug, Clone)]
-pub struct Link<'a> {
-    /// JSON Pointer of the field.
-    pub pointer: Cow<'static, str>,
-    /// As sent.
-    pub reference: &'a Reference,
-    /// Kind it must name.
-    pub kind: Kind,
-    /// The existence constraint on the target.
-    pub strength: LinkStrength,
-    /// The mutability of the reference.
-    pub mutability: Mutability,
-    /// The target may have no other user. For strong references only.
-    pub exclusive: bool,
-}
-
-/// The mutability of a reference. Another spelling of the same target is not a change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mutability {
-    /// Mutable at any time.
-    Mutable,
-    /// Mutable only while the instance is off.
-    ImmutableWhileOn,
-    /// Immutable.
-    Immutable,
-    /// Immutable once set.
-    ImmutableOnceSet,
-}
 
 /// Message for a change to an immutable field.
 pub(crate) const IMMUTABLE: Message =
@@ -74,53 +45,6 @@ pub(crate) const IMMUTABLE_WHILE_ATTACHED: Message = message!(
     "field.requires-unattached",
     "cannot be changed while a NIC uses it; detach it from the NIC first"
 );
-
-impl<'a> Link<'a> {
-    pub(crate) fn new(
-        pointer: impl Into<Cow<'static, str>>,
-        reference: &'a Reference,
-        kind: Kind,
-        strength: LinkStrength,
-    ) -> Link<'a> {
-        Link {
-            pointer: pointer.into(),
-            reference,
-            kind,
-            strength,
-            mutability: Mutability::Mutable,
-            exclusive: false,
-        }
-    }
-
-    pub(crate) fn exclusive(self) -> Link<'a> {
-        Link { exclusive: true, ..self }
-    }
-
-    pub(crate) fn fixed_once_set(self) -> Link<'a> {
-        Link { mutability: Mutability::ImmutableOnceSet, ..self }
-    }
-
-    pub(crate) fn fixed(self) -> Link<'a> {
-        Link { mutability: Mutability::Immutable, ..self }
-    }
-
-    pub(crate) fn fixed_while_on(self) -> Link<'a> {
-        Link { mutability: Mutability::ImmutableWhileOn, ..self }
-    }
-}
-
-/// The existence constraint of a reference (the API contract's reference tables).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LinkStrength {
-    /// The target must exist when the reference is made, and cannot be deleted while the referrer exists.
-    Strong,
-    /// The target must exist when the reference is made. It may be deleted later, which leaves the reference dangling.
-    AtPut,
-    /// The target must exist when the reference is made, and the needed data is copied at that time.
-    Copied,
-    /// The target need not exist.
-    Weak,
-}
 
 /// Defines [`Spec`] with one variant per kind, and dispatches to its [`SpecRules`].
 macro_rules! specs {
@@ -176,7 +100,11 @@ macro_rules! specs {
 
             pub(crate) fn check_change(&self, old: &Spec, detail: &Detail, faults: &mut Vec<FieldError>) {
                 match (self, old) {
-                    $((Spec::$kind(new), Spec::$kind(old)) => new.check_change(old, detail, faults),)+
+                    $((Spec::$kind(new), Spec::$kind(old)) => {
+                        let changed = new.forbidden_changes(old).into_iter();
+                        faults.extend(changed.map(|pointer| FieldError::new(pointer, IMMUTABLE)));
+                        new.check_change(old, detail, faults);
+                    })+
                     _ => unreachable!("an object never changes its kind"),
                 }
             }
@@ -224,20 +152,14 @@ pub(crate) fn check_count(
     high: usize,
 ) {
     if !(low..=high).contains(&count) {
-        faults.push(FieldError::new(
-            pointer,
-            message!("field.item-count", "must have {low} to {high} items; got {count}"),
-        ));
+        faults.add(pointer, message!("field.item-count", "must have {low} to {high} items; got {count}"));
     }
 }
 
 /// Records a fault unless `value` is within `low..=high`.
 pub(crate) fn check_range(faults: &mut Vec<FieldError>, pointer: &str, value: u64, low: u64, high: u64) {
     if !(low..=high).contains(&value) {
-        faults.push(FieldError::new(
-            pointer,
-            message!("field.out-of-range", "must be between {low} and {high}; got {value}"),
-        ));
+        faults.add(pointer, message!("field.out-of-range", "must be between {low} and {high}; got {value}"));
     }
 }
 
@@ -250,10 +172,7 @@ pub(crate) fn max_subject_length(state: &State) -> usize {
 pub(crate) fn check_text(faults: &mut Vec<FieldError>, pointer: impl Into<String>, text: &str, max: usize) {
     let length = text.chars().count();
     if length == 0 || length > max {
-        faults.push(FieldError::new(
-            pointer,
-            message!("field.length", "must have 1 to {max} characters; got {length}"),
-        ));
+        faults.add(pointer, message!("field.length", "must have 1 to {max} characters; got {length}"));
     }
 }
 
@@ -262,13 +181,13 @@ pub(crate) fn check_zone(state: &State, faults: &mut Vec<FieldError>, pointer: &
     if rempart_api::check_zone(zone).is_err() || !state.zones().iter().any(|known| known == zone) {
         let known = state.zones().join(", ");
         let truncated: String = zone.chars().take(32).collect();
-        faults.push(FieldError::new(
+        faults.add(
             pointer,
             message!(
                 "field.unknown-zone",
                 "zone {truncated:?} does not exist in this region; available zones: {known}"
             ),
-        ));
+        );
     }
 }
 
@@ -276,17 +195,14 @@ pub(crate) fn check_zone(state: &State, faults: &mut Vec<FieldError>, pointer: &
 pub(crate) fn check_digest(faults: &mut Vec<FieldError>, pointer: &str, digest: &str) {
     let hexadecimal = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
     if digest.len() != 64 || !digest.bytes().all(hexadecimal) {
-        faults.push(FieldError::new(
-            pointer,
-            message!("field.invalid-digest", "must be 64 lower-case hexadecimal digits"),
-        ));
+        faults.add(pointer, message!("field.invalid-digest", "must be 64 lower-case hexadecimal digits"));
     }
 }
 
 /// Records a fault when an immutable field differs.
 pub(crate) fn check_same<T: PartialEq>(faults: &mut Vec<FieldError>, pointer: &str, old: &T, new: &T) {
     if old != new {
-        faults.push(FieldError::new(pointer, IMMUTABLE));
+        faults.add(pointer, IMMUTABLE);
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use rempart_api::identity::{AccountKey, ServiceAccountSpec, TokenRevocationSpec};
 use rempart_api::{Kind, Timestamp, Urn};
 
-use crate::core::refusal::FieldError;
+use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::{Spec, SpecRules, check_text, max_subject_length, without};
 use crate::core::state::State;
 
@@ -17,7 +17,7 @@ const MAX_KEYS: usize = 8;
 const KEY_CHARACTERS: usize = 43;
 
 impl SpecRules for ServiceAccountSpec {
-    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+    without!(secrets, zone, admit, usage, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if self.keys.len() > MAX_KEYS {
@@ -26,23 +26,23 @@ impl SpecRules for ServiceAccountSpec {
                 "must have at most {MAX_KEYS} keys; got {}",
                 self.keys.len()
             );
-            faults.push(FieldError::new("/spec/keys", why));
+            faults.add("/spec/keys", why);
         }
         let mut seen = BTreeSet::new();
         for (position, key) in self.keys.iter().enumerate() {
             let at = |field: &str| format!("/spec/keys/{position}/{field}");
             check_text(faults, at("kid"), &key.kid, 64);
             if !seen.insert(&key.kid) {
-                faults.push(FieldError::new(
+                faults.add(
                     at("kid"),
                     message!("account.duplicate-key", "must be unique among the keys of this account"),
-                ));
+                );
             }
             if key.kty != "OKP" {
-                faults.push(FieldError::new(at("kty"), message!("account.key-type", "must be \"OKP\"")));
+                faults.add(at("kty"), message!("account.key-type", "must be \"OKP\""));
             }
             if key.crv != "Ed25519" {
-                faults.push(FieldError::new(at("crv"), message!("account.key-curve", "must be \"Ed25519\"")));
+                faults.add(at("crv"), message!("account.key-curve", "must be \"Ed25519\""));
             }
             let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
             if key.x.len() != KEY_CHARACTERS || !key.x.bytes().all(legal) {
@@ -50,14 +50,14 @@ impl SpecRules for ServiceAccountSpec {
                     "account.key-length",
                     "must be the 32-byte public key as {KEY_CHARACTERS} base64url characters"
                 );
-                faults.push(FieldError::new(at("x"), why));
+                faults.add(at("x"), why);
             }
         }
     }
 }
 
 impl SpecRules for TokenRevocationSpec {
-    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+    without!(secrets, zone, admit, usage, status, explain, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_text(faults, "/spec/subject", &self.subject, max_subject_length(state));

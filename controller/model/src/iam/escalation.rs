@@ -12,7 +12,7 @@ use super::permissions::{ALL_SUBJECTS, SYSTEM_PREFIX, WORKSPACE_ADMIN};
 use crate::core::command::PutCommand;
 use crate::core::object::Object;
 use crate::core::ownership::creators_assignment;
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, Refusal};
 use crate::core::spec::references::ResolvedReference;
 use crate::core::spec::{LinkStrength, Spec};
 use crate::core::state::SHARED_TENANT;
@@ -41,11 +41,11 @@ fn check_own_tenant(tenant: &str, assignment: &RoleAssignmentSpec) -> Result<(),
                     "role.scope-outside-tenant",
                     "a role assignment can apply only to its own tenant, {tenant}; got {truncated:?}"
                 );
-                faults.push(FieldError::new(format!("/spec/scopes/{position}/tenants/{index}"), why));
+                faults.add(format!("/spec/scopes/{position}/tenants/{index}"), why);
             }
         }
     }
-    if faults.is_empty() { Ok(()) } else { Err(Refusal::invalid(faults)) }
+    faults.into_result()
 }
 
 impl Tx {
@@ -116,10 +116,10 @@ impl Tx {
                     "role.unknown-subject",
                     "{truncated:?} is not an allowed subject of tenant {tenant}; ask the operator to add it to the tenant's subjects"
                 );
-                faults.push(FieldError::new(format!("/spec/subs/{position}"), why));
+                faults.add(format!("/spec/subs/{position}"), why);
             }
         }
-        if faults.is_empty() { Ok(()) } else { Err(Refusal::invalid(faults)) }
+        faults.into_result()
     }
 
     /// Makes the creator of a workspace its admin, as SECA requires, unless the creator already has those permissions. The

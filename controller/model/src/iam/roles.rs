@@ -6,7 +6,7 @@ use rempart_api::authorization::{Permission, RoleAssignmentSpec, RoleScope, Role
 use super::permissions::MAX_PATTERNS;
 use crate::core::explanation::Explanation;
 use crate::core::object::Object;
-use crate::core::refusal::FieldError;
+use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::{SpecRules, check_count, check_text, max_subject_length, without};
 use crate::core::state::State;
 use crate::core::state::permissions::{Permissions, VerbSet, is_pattern, provider_of, tenant_providers};
@@ -16,7 +16,7 @@ const MAX_RESOURCES: usize = 256;
 const MAX_VERBS: usize = 16;
 
 impl SpecRules for RoleSpec {
-    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+    without!(secrets, zone, admit, usage, status, explain, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/permissions", self.permissions.len(), 1, MAX_PERMISSIONS);
@@ -29,7 +29,7 @@ impl SpecRules for RoleSpec {
                 "role.too-many-wildcards",
                 "must have at most {MAX_PATTERNS} distinct resources that contain *; got {patterns}"
             );
-            faults.push(FieldError::new("/spec/permissions", why));
+            faults.add("/spec/permissions", why);
         }
     }
 }
@@ -41,14 +41,14 @@ fn check_permission(state: &State, faults: &mut Vec<FieldError>, pointer: &str, 
     if provider_of(&permission.provider).filter(is_offered).is_none() {
         let offered: Vec<_> = tenant_providers().filter(is_offered).map(Provider::name).collect();
         let truncated: String = permission.provider.chars().take(64).collect();
-        faults.push(FieldError::new(
+        faults.add(
             at,
             message!(
                 "role.unknown-provider",
                 "{truncated:?} is not a supported provider; supported providers: {}",
                 offered.join(", ")
             ),
-        ));
+        );
     }
     let at = format!("{pointer}/resources");
     check_count(faults, &at, permission.resources.len(), 1, MAX_RESOURCES);
@@ -64,13 +64,13 @@ fn check_permission(state: &State, faults: &mut Vec<FieldError>, pointer: &str, 
                 "role.unknown-verb",
                 "{truncated:?} is not a valid verb; use get, list, put, delete, post, post.start, post.stop, post.restart or *"
             );
-            faults.push(FieldError::new(format!("{at}/{position}"), why));
+            faults.add(format!("{at}/{position}"), why);
         }
     }
 }
 
 impl SpecRules for RoleAssignmentSpec {
-    without!(links, secrets, zone, admit, usage, status, dependents);
+    without!(secrets, zone, admit, usage, status, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/roles", self.roles.len(), 1, 32);
@@ -85,7 +85,7 @@ impl SpecRules for RoleAssignmentSpec {
                     "role.partial-subject",
                     "must be an exact subject, or * for all subjects known to the tenant"
                 );
-                faults.push(FieldError::new(format!("/spec/subs/{position}"), why));
+                faults.add(format!("/spec/subs/{position}"), why);
             }
         }
         check_count(faults, "/spec/scopes", self.scopes.len(), 1, 256);
@@ -133,10 +133,7 @@ fn check_scope(state: &State, faults: &mut Vec<FieldError>, pointer: &str, scope
             check_text(faults, &*at, name, 64);
             if field == "regions" && *state.core().region != **name {
                 let truncated: String = name.chars().take(64).collect();
-                faults.push(FieldError::new(
-                    at,
-                    message!("role.unknown-region", "region {truncated:?} does not exist"),
-                ));
+                faults.add(at, message!("role.unknown-region", "region {truncated:?} does not exist"));
             }
         }
     }

@@ -10,7 +10,7 @@ use uuid::Uuid;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::sessions::{NewSession, SessionCommand};
 use crate::core::object::{Detail, Object, Proof, SessionDetail};
-use crate::core::refusal::{FieldError, Refusal, RefusalClass};
+use crate::core::refusal::{Faults as _, FieldError, Refusal, RefusalClass};
 use crate::core::spec::{Spec, SpecRules, without};
 use crate::core::state::State;
 use crate::core::tx::{CREATED_PHASES, Tx};
@@ -21,13 +21,11 @@ const MAX_SESSIONS_PER_SUBJECT: usize = 50;
 const MAX_SWEPT: usize = 16;
 
 impl SpecRules for SessionSpec {
-    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+    without!(secrets, zone, admit, usage, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
-        faults.push(FieldError::new(
-            "/spec",
-            message!("session.only-by-sign-in", "a session can be started only by signing in"),
-        ));
+        faults
+            .add("/spec", message!("session.only-by-sign-in", "a session can be started only by signing in"));
     }
 }
 

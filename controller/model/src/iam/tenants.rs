@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rempart_api::tenancy::{TenantSpec, WorkspaceQuotaSpec};
 
 use crate::core::object::Object;
-use crate::core::refusal::FieldError;
+use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::{SpecRules, StatusFields, check_text, max_subject_length, without};
 use crate::core::state::State;
 
@@ -13,14 +13,14 @@ use crate::core::state::State;
 const MAX_SUBJECTS: usize = 1024;
 
 impl SpecRules for TenantSpec {
-    without!(links, secrets, zone, admit, usage, explain, dependents);
+    without!(secrets, zone, admit, usage, explain, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         if self.owners.is_empty() || self.owners.len() > 256 {
-            faults.push(FieldError::new(
+            faults.add(
                 "/spec/owners",
                 message!("role.subject-count", "must have 1 to 256 subjects; got {}", self.owners.len()),
-            ));
+            );
         }
         for (position, owner) in self.owners.iter().enumerate() {
             check_text(faults, format!("/spec/owners/{position}"), owner, max_subject_length(state));
@@ -32,7 +32,7 @@ impl SpecRules for TenantSpec {
                 "must have at most {MAX_SUBJECTS} subjects; got {}",
                 subjects.len()
             );
-            faults.push(FieldError::new("/spec/subjects", why));
+            faults.add("/spec/subjects", why);
         }
         for (position, subject) in subjects.iter().enumerate() {
             check_text(faults, format!("/spec/subjects/{position}"), subject, max_subject_length(state));
@@ -45,7 +45,7 @@ impl SpecRules for TenantSpec {
 }
 
 impl SpecRules for WorkspaceQuotaSpec {
-    without!(check, links, secrets, zone, admit, usage, explain, dependents);
+    without!(check, secrets, zone, admit, usage, explain, dependents);
 
     fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
         add_usage(state, object.urn.tenant(), object.urn.name(), fields);

@@ -13,7 +13,7 @@ use rempart_api::{Kind, Timestamp, Urn};
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::users::{UserCommand, UserEvent};
 use crate::core::object::{Detail, Object, StoredPasskey, UserDetail};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{SpecRules, StatusFields, check_text, without};
 use crate::core::state::State;
 use crate::core::tx::Tx;
@@ -24,7 +24,7 @@ const MAX_PASSKEYS: usize = 10;
 const MAX_RESETS_KEPT: usize = 10;
 
 impl SpecRules for UserSpec {
-    without!(links, secrets, zone, admit, usage, explain, dependents);
+    without!(secrets, zone, admit, usage, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if let Some(name) = &self.display_name {
@@ -86,9 +86,7 @@ impl UserDetail {
     fn add_passkey(&mut self, passkey: &StoredPasskey, now: Timestamp) -> Result<(), Refusal> {
         let mut faults = Vec::new();
         check_text(&mut faults, "/name", &passkey.name, 64);
-        if !faults.is_empty() {
-            return Err(Refusal::invalid(faults));
-        }
+        faults.into_result()?;
         if self.passkeys.iter().any(|(known, _)| known.id == passkey.id) {
             return Err(Refusal::conflict(message!(
                 "passkey.duplicate",

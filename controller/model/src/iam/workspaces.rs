@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::core::object::Object;
 use crate::core::planner::lookup::inside;
 use crate::core::planner::{Plan, Planner};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, without};
 use crate::core::state::State;
 use crate::core::tx::{ObjectChange, Tx};
@@ -23,14 +23,14 @@ const MAX_DEPTH: usize = 16;
 const MAX_LEFTOVERS: usize = 1000;
 
 impl SpecRules for WorkspaceSpec {
-    without!(links, secrets, zone, usage, explain);
+    without!(secrets, zone, usage, explain);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if self.0.values().any(|value| deeper_than(value, MAX_DEPTH - 1)) {
-            faults.push(FieldError::new(
+            faults.add(
                 "/spec",
                 message!("field.nested-too-deep", "must not be nested more than {MAX_DEPTH} levels deep"),
-            ));
+            );
         }
     }
 

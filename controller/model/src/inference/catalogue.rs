@@ -18,10 +18,10 @@ use crate::core::command::inference::ModelCommand;
 use crate::core::explanation::Explanation;
 use crate::core::message::Message;
 use crate::core::object::{Detail, ModelDetail, Object, StoredModel};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::secret::check_stored;
 use crate::core::spec::{
-    Admission, Admitted, Spec, SpecRules, StatusFields, check_digest, check_same, check_text, without,
+    Admission, Admitted, Spec, SpecRules, StatusFields, check_digest, check_text, without,
 };
 use crate::core::state::State;
 use crate::core::transition::{Step, current_step};
@@ -40,15 +40,15 @@ fn source_fields(spec: &ModelSpec) -> [(&'static str, &Option<String>); 4] {
 }
 
 impl SpecRules for ModelSpec {
-    without!(links, zone, usage, status, dependents);
+    without!(zone, usage, status, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         for (pointer, text) in source_fields(self) {
             match text {
-                Some(_) if self.hub.is_none() => faults.push(FieldError::new(
+                Some(_) if self.hub.is_none() => faults.add(
                     pointer,
                     message!("model.hub-required", "applies only to a download; name the hub too"),
-                )),
+                ),
                 Some(text) => check_text(faults, pointer, text, 256),
                 None => {}
             }
@@ -103,13 +103,6 @@ impl SpecRules for ModelSpec {
         }
     }
 
-    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
-        for ((pointer, new), (_, old)) in source_fields(self).into_iter().zip(source_fields(old)) {
-            check_same(faults, pointer, old, new);
-        }
-        check_same(faults, "/spec/sha256", &old.sha256, &self.sha256);
-    }
-
     fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
         self.hub_token.iter_mut().map(|token| ("hubToken", &mut token.0)).collect()
     }
@@ -119,7 +112,7 @@ impl SpecRules for ModelSpec {
     }
 
     fn redacted(&self) -> Option<Spec> {
-        let mut shown = self.clone();
+        let mut shown = self.hub_token.is_some().then(|| self.clone())?;
         shown.hub_token.take().map(|_| shown.into())
     }
 

@@ -21,7 +21,7 @@ use rempart_api::inference::ModelEndpointSpec;
 use rempart_api::{Kind, Phase, Urn};
 
 use crate::core::object::{Detail, ModelDetail, Object, StoredModel};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::Refusal;
 use crate::core::spec::{Admitted, Spec};
 use crate::core::state::{SHARED_TENANT, State};
 use crate::core::tx::Tx;
@@ -67,7 +67,7 @@ impl State {
         {
             let why =
                 message!("gpu.not-for-endpoints", "model endpoints run on CPUs; choose a SKU without a GPU");
-            return Err(Refusal::invalid(vec![FieldError::new("/spec/skuRef", why)]));
+            return Err(Refusal::invalid_at("/spec/skuRef", why));
         }
         Ok(())
     }
@@ -104,7 +104,7 @@ impl State {
         );
         let key = kept.and_then(|old| old.private_key.clone());
         Arc::make_mut(new).private_key =
-            Some(key.ok_or_else(|| Refusal::invalid(vec![FieldError::new("/spec/privateKey", why)]))?);
+            Some(key.ok_or_else(|| Refusal::invalid_at("/spec/privateKey", why))?);
         Ok(())
     }
 }

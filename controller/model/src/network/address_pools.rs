@@ -5,13 +5,13 @@ use rempart_api::network::IpVersion;
 
 use crate::core::cidr_block::CidrBlock;
 use crate::core::object::Object;
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{Admission, Admitted, SpecRules, check_count, without};
 use crate::core::state::State;
 use crate::core::tx::Tx;
 
 impl SpecRules for AddressPoolSpec {
-    without!(links, secrets, zone, usage, status, explain, dependents);
+    without!(secrets, zone, usage, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/blocks", self.blocks.len(), 1, 64);
@@ -36,7 +36,7 @@ impl SpecRules for AddressPoolSpec {
                     }
                 },
             };
-            faults.push(FieldError::new(format!("/spec/blocks/{position}"), why));
+            faults.add(format!("/spec/blocks/{position}"), why);
         }
     }
 

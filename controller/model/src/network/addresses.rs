@@ -13,7 +13,7 @@ use crate::core::message::Message;
 use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, Mac, NicDetail, Object, PublicIpDetail};
 use crate::core::planted::planted;
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, Refusal};
 use crate::core::spec::{IMMUTABLE_WHILE_ATTACHED, ReferenceTarget, Spec};
 use crate::core::state::claims::ClaimSpace;
 use crate::core::tx::Tx;
@@ -58,7 +58,7 @@ impl Tx {
             let pointer = format!("/spec/addresses/{position}");
             let Some(block) = blocks.iter().find(|block| block.version == version) else {
                 let why = message!("address.family-missing", "{} has no {version} CIDR block", subnet.urn);
-                return Err(Refusal::invalid(vec![FieldError::new(pointer, why)]));
+                return Err(Refusal::invalid_at(pointer, why));
             };
             let space = ClaimSpace::Subnet(subnet.urn.clone(), version);
             if requested.is_unspecified() {
@@ -82,7 +82,7 @@ impl Tx {
                     "{requested} is not a usable address of {block} (the first and last addresses are reserved) in {}",
                     subnet.urn
                 );
-                return Err(Refusal::invalid(vec![FieldError::new(pointer, why)]));
+                return Err(Refusal::invalid_at(pointer, why));
             }
             match self.state.claims.holder(&space, number, number) {
                 Some(holder) if *holder != object.urn => {
@@ -233,7 +233,7 @@ impl Tx {
                 "address.outside-pools",
                 "{requested} is not in any address pool of this installation; omit the address to have one allocated"
             );
-            return Err(Refusal::invalid(vec![FieldError::new("/spec/address", why)]));
+            return Err(Refusal::invalid_at("/spec/address", why));
         }
         if self.state.public_holder(requested).is_some() {
             // Do not name the holder: it may belong to another tenant.
@@ -321,7 +321,7 @@ impl Tx {
                     "route.local-destination",
                     "{destination} is a CIDR block of the network, which is routed automatically"
                 );
-                faults.push(FieldError::new(format!("/spec/routes/{position}/destinationCidrBlock"), why));
+                faults.add(format!("/spec/routes/{position}/destinationCidrBlock"), why);
             }
             if let Ok(ReferenceTarget::Address(address)) = target_of(route)
                 && !blocks.iter().any(|block| block.contains_address(address))
@@ -330,10 +330,10 @@ impl Tx {
                     "route.target-outside-network",
                     "{address} is outside the network's CIDR blocks"
                 );
-                faults.push(FieldError::new(format!("/spec/routes/{position}/targetRef"), why));
+                faults.add(format!("/spec/routes/{position}/targetRef"), why);
             }
         }
-        if faults.is_empty() { Ok(()) } else { Err(Refusal::invalid(faults)) }
+        faults.into_result()
     }
 
     /// Checks that an instance and its NICs are in the same zone.
@@ -350,10 +350,10 @@ impl Tx {
                     "the NIC's subnet is in zone {zone:?}, but the instance is in zone {:?}",
                     instance.zone
                 );
-                faults.push(FieldError::new(link.pointer, why));
+                faults.add(link.pointer, why);
             }
         }
-        if faults.is_empty() { Ok(()) } else { Err(Refusal::invalid(faults)) }
+        faults.into_result()
     }
 }
 

@@ -10,7 +10,7 @@ use super::rules::{PRIVATE, UNIQUE_LOCAL, pointer_of};
 use crate::core::cidr_block::{CidrBlock, VERSIONS, address_of, block_of, blocks_of_spec, pool_blocks};
 use crate::core::message::Message;
 use crate::core::object::{BlocksDetail, Detail, Object};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::Refusal;
 use crate::core::spec::{ReferenceTarget, Spec};
 use crate::core::state::claims::{ClaimSpace, all_blocks, effective_cidrs};
 use crate::core::tx::Tx;
@@ -65,7 +65,7 @@ impl Tx {
                 "network.block-overlap",
                 "{other} overlaps with {block}, an existing CIDR block of the network"
             );
-            return Err(Refusal::invalid(vec![FieldError::new("/spec/additionalCidrs", why)]));
+            return Err(Refusal::invalid_at("/spec/additionalCidrs", why));
         }
         let before: Vec<CidrBlock> = before.iter().flat_map(all_blocks).collect();
         let left: Vec<CidrBlock> = before.iter().filter(|before| !all.contains(before)).copied().collect();
@@ -116,13 +116,7 @@ impl Tx {
     fn routes<'a>(&'a self, network: &Urn) -> impl Iterator<Item = (&'a Urn, &'a Route)> + use<'a> {
         let scope = (network.tenant(), network.workspace(), network.name());
         let tables = self.state.collection(&Urn::in_network(Kind::RouteTable, scope.0, scope.1, scope.2, ""));
-        tables.flat_map(|table| {
-            let routes = match &table.spec {
-                Spec::RouteTable(spec) => spec.routes.as_slice(),
-                _ => &[],
-            };
-            routes.iter().map(|route| (&table.urn, route))
-        })
+        tables.flat_map(|table| super::routes::routes_of(table).iter().map(|route| (&table.urn, route)))
     }
 
     /// Refuses block changes that would invalidate a route table, by leaving a route to a block of the network or to an address
@@ -180,7 +174,7 @@ impl Tx {
                 "subnet.foreign-route-table",
                 "{table} belongs to another network; a subnet must use a route table of its own network"
             );
-            return Err(Refusal::invalid(vec![FieldError::new("/spec/routeTableRef", why)]));
+            return Err(Refusal::invalid_at("/spec/routeTableRef", why));
         }
         if let Some(old) = old {
             let moves = matches!(old, Spec::Subnet(old) if old.zone != new.zone);
@@ -201,7 +195,7 @@ impl Tx {
         for version in VERSIONS {
             let Some(requested) = block_of(&new.cidr, version) else { continue };
             let pointer = pointer_of("/spec/cidr", version);
-            let invalid = |why: Message| Refusal::invalid(vec![FieldError::new(pointer.clone(), why)]);
+            let invalid = |why: Message| Refusal::invalid_at(pointer.clone(), why);
             let candidates: Vec<CidrBlock> =
                 network_blocks.iter().filter(|block| block.version == version).copied().collect();
             let space = ClaimSpace::Network(network.urn.clone(), version);

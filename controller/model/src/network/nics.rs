@@ -11,10 +11,8 @@ use rempart_api::{Kind, Reference, Urn};
 use crate::core::cidr_block::{number_of, parse_address};
 use crate::core::explanation::Explanation;
 use crate::core::object::{Detail, Mac, Object};
-use crate::core::refusal::FieldError;
-use crate::core::spec::{
-    Admission, Admitted, IMMUTABLE, Link, LinkStrength, SpecRules, StatusFields, check_range, without,
-};
+use crate::core::refusal::{Faults as _, FieldError};
+use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, check_range, without};
 use crate::core::state::State;
 use crate::core::state::usage::UsageSums;
 use crate::core::tx::{ObjectChange, Tx};
@@ -40,7 +38,7 @@ impl SpecRules for NicSpec {
                 "must have at most {MAX_ADDRESSES} addresses; got {}",
                 addresses.len()
             );
-            faults.push(FieldError::new("/spec/addresses", why));
+            faults.add("/spec/addresses", why);
         }
         let mut seen = BTreeSet::new();
         for (position, text) in addresses.iter().enumerate() {
@@ -49,7 +47,7 @@ impl SpecRules for NicSpec {
                 Ok(address) => message!("resource.duplicate", "{address} is listed more than once"),
                 Err(why) => why,
             };
-            faults.push(FieldError::new(format!("/spec/addresses/{position}"), why));
+            faults.add(format!("/spec/addresses/{position}"), why);
         }
         for (field, list) in
             [("publicIpRefs", &self.public_ip_refs), ("securityGroupRefs", &self.security_group_refs)]
@@ -60,28 +58,9 @@ impl SpecRules for NicSpec {
                     "nic.too-many-references",
                     "must have at most {MAX_REFERENCES} references; got {count}"
                 );
-                faults.push(FieldError::new(format!("/spec/{field}"), why));
+                faults.add(format!("/spec/{field}"), why);
             }
         }
-    }
-
-    fn links(&self) -> Vec<Link<'_>> {
-        let mut links =
-            vec![Link::new("/spec/subnetRef", &self.subnet_ref, Kind::Subnet, LinkStrength::Strong).fixed()];
-        let public = self.public_ip_refs.iter().flatten().enumerate();
-        links.extend(public.map(|(position, address)| {
-            let pointer = format!("/spec/publicIpRefs/{position}");
-            Link::new(pointer, address, Kind::PublicIp, LinkStrength::Strong).exclusive()
-        }));
-        let groups = self.security_group_refs.iter().flatten().enumerate();
-        links.extend(groups.map(|(position, group)| {
-            let pointer = format!("/spec/securityGroupRefs/{position}");
-            Link::new(pointer, group, Kind::SecurityGroup, LinkStrength::Strong)
-        }));
-        links.extend(self.sku_ref.as_ref().map(|sku| {
-            Link::new("/spec/skuRef", sku, Kind::NetworkSku, LinkStrength::AtPut).fixed_once_set()
-        }));
-        links
     }
 
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
@@ -112,23 +91,17 @@ impl SpecRules for NicSpec {
 }
 
 impl SpecRules for PublicIpSpec {
-    without!(links, secrets, zone, usage);
+    without!(secrets, zone, usage);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let Some(text) = &self.address else { return };
         match parse_address(text) {
             Ok(address) if number_of(address).0 != self.version => {
                 let why = message!("address.wrong-family", "{address} is not an {} address", self.version);
-                faults.push(FieldError::new("/spec/address", why));
+                faults.add("/spec/address", why);
             }
             Ok(_) => {}
-            Err(why) => faults.push(FieldError::new("/spec/address", why)),
-        }
-    }
-
-    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
-        if old.version != self.version {
-            faults.push(FieldError::new("/spec/version", IMMUTABLE));
+            Err(why) => faults.add("/spec/address", why),
         }
     }
 
@@ -160,7 +133,8 @@ impl SpecRules for PublicIpSpec {
     fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {
         let holders = change.versions_of_spec().flat_map(|object| match object.urn.kind() {
             Kind::Instance => state.linked(object, Kind::Nic).collect(),
-            _ => vec![object],
+            Kind::Nic | Kind::NatGateway => vec![object],
+            _ => Vec::new(),
         });
         holders.flat_map(|holder| state.targets(holder, Kind::PublicIp)).collect()
     }
@@ -170,7 +144,7 @@ impl SpecRules for PublicIpSpec {
 const ROUTER_MAC: u64 = 0x0200_5e00_0001;
 
 impl SpecRules for NetworkSkuSpec {
-    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+    without!(secrets, zone, admit, usage, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/bandwidth", self.bandwidth.into(), 1, 800_000);

@@ -14,7 +14,7 @@ use super::desired::collection_in;
 use crate::core::cidr_block::{CidrBlock, number_of};
 use crate::core::message::Message;
 use crate::core::object::Object;
-use crate::core::refusal::{FieldError, Refusal, list_names};
+use crate::core::refusal::{Faults as _, FieldError, Refusal, list_names};
 use crate::core::spec::references::literals_among;
 use crate::core::spec::{
     Admission, Admitted, Link, LinkStrength, ReferenceTarget, Spec, SpecRules, StatusFields, check_count,
@@ -66,15 +66,15 @@ impl SpecRules for RouteTableSpec {
             let destination = match CidrBlock::parse_any(&route.destination_cidr_block) {
                 Ok(destination) => destination,
                 Err(why) => {
-                    faults.push(FieldError::new(pointer, why));
+                    faults.add(pointer, why);
                     continue;
                 }
             };
             if !seen.insert(destination) {
-                faults.push(FieldError::new(
+                faults.add(
                     pointer,
                     message!("route.duplicate-destination", "a route to {destination} already exists"),
-                ));
+                );
             }
             let target = target_among(route, kinds);
             let why = match target {
@@ -88,7 +88,7 @@ impl SpecRules for RouteTableSpec {
                 Ok(_) => None,
             };
             if let Some(why) = why {
-                faults.push(FieldError::new(format!("/spec/routes/{position}/targetRef"), why));
+                faults.add(format!("/spec/routes/{position}/targetRef"), why);
             }
         }
     }
@@ -178,9 +178,7 @@ impl State {
         {
             let nics = self.members(network);
             let routers = Routers::of(self, network, &nics);
-            let routes = self.tables_with_custom_routes(network).flat_map(|table| {
-                routes_of(table).iter().filter_map(|route| routers.resolve(&table.urn, route))
-            });
+            let routes = self.tables_with_custom_routes(network).flat_map(|table| routers.hops(table));
             let own = routes.filter(
                 |(_, hop)| matches!(hop, NextHop::Instance(router) if router.instance.uid == instance.uid),
             );

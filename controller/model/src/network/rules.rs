@@ -8,10 +8,8 @@ use rempart_api::{Kind, Reference};
 
 use crate::core::cidr_block::{CidrBlock, VERSIONS, block_of, text_of};
 use crate::core::object::{Detail, Object};
-use crate::core::refusal::{FieldError, Refusal};
-use crate::core::spec::{
-    Admission, Admitted, IMMUTABLE, Link, LinkStrength, SpecRules, StatusFields, check_zone, without,
-};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
+use crate::core::spec::{Admission, Admitted, IMMUTABLE, SpecRules, StatusFields, check_zone, without};
 use crate::core::state::State;
 use crate::core::state::claims::effective_cidrs;
 use crate::core::tx::Tx;
@@ -61,7 +59,7 @@ impl SpecRules for NetworkSpec {
                 "must have at most 32 CIDR blocks; got {}",
                 additional.len()
             );
-            faults.push(FieldError::new("/spec/additionalCidrs", why));
+            faults.add("/spec/additionalCidrs", why);
         }
         let pointers = (0..additional.len()).map(|at| format!("/spec/additionalCidrs/{at}"));
         let all = std::iter::once("/spec/cidr".to_owned()).chain(pointers);
@@ -77,7 +75,7 @@ impl SpecRules for NetworkSpec {
                 if let Some(other) = before.iter().find(|other| other.overlaps(&block)) {
                     let why =
                         message!("cidr.network-overlap", "{block} overlaps with {other} in the same network");
-                    faults.push(FieldError::new(pointer_of(&pointer, version), why));
+                    faults.add(pointer_of(&pointer, version), why);
                 }
                 before.push(block);
             }
@@ -86,10 +84,6 @@ impl SpecRules for NetworkSpec {
 
     fn check_change(&self, old: &Self, detail: &Detail, faults: &mut Vec<FieldError>) {
         check_same_cidr(faults, &old.cidr, &self.cidr, detail);
-    }
-
-    fn links(&self) -> Vec<Link<'_>> {
-        vec![Link::new("/spec/skuRef", &self.sku_ref, Kind::NetworkSku, LinkStrength::AtPut).fixed()]
     }
 
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
@@ -119,21 +113,6 @@ impl SpecRules for SubnetSpec {
         check_same_cidr(faults, &old.cidr, &self.cidr, detail);
     }
 
-    fn links(&self) -> Vec<Link<'_>> {
-        let mut links = vec![Link::new(
-            "/spec/routeTableRef",
-            &self.route_table_ref,
-            Kind::RouteTable,
-            LinkStrength::AtPut,
-        )];
-        links.extend(
-            self.sku_ref
-                .as_ref()
-                .map(|sku| Link::new("/spec/skuRef", sku, Kind::NetworkSku, LinkStrength::AtPut)),
-        );
-        links
-    }
-
     fn zone(&self) -> Option<&str> {
         Some(&self.zone)
     }
@@ -157,7 +136,7 @@ impl SpecRules for SubnetSpec {
 }
 
 impl SpecRules for InternetGatewaySpec {
-    without!(check, links, secrets, zone, admit, usage, status, explain, dependents);
+    without!(check, secrets, zone, admit, usage, status, explain, dependents);
 
     fn check_deletion(&self, tx: &Tx, object: &Object) -> Result<(), Refusal> {
         tx.check_gateway_unused(object)
@@ -166,14 +145,14 @@ impl SpecRules for InternetGatewaySpec {
 
 pub(super) fn check_cidr(faults: &mut Vec<FieldError>, pointer: &str, cidr: &Cidr) {
     if cidr.ipv4.is_none() && cidr.ipv6.is_none() {
-        faults.push(FieldError::new(
+        faults.add(
             pointer,
             message!("cidr.block-required", "must specify an IPv4 block, an IPv6 block or both"),
-        ));
+        );
     }
     for version in VERSIONS {
         if let Some(Err(why)) = text_of(cidr, version).map(|text| CidrBlock::parse(version, text)) {
-            faults.push(FieldError::new(pointer_of(pointer, version), why));
+            faults.add(pointer_of(pointer, version), why);
         }
     }
 }
@@ -194,16 +173,16 @@ fn check_private(faults: &mut Vec<FieldError>, pointer: &str, block: CidrBlock) 
                 "an automatically allocated block must be between /{low} and /{high}; got /{}",
                 block.length
             );
-            faults.push(FieldError::new(pointer, why));
+            faults.add(pointer, why);
         }
     } else if !ranges.iter().any(|range| range.contains(&block)) {
-        faults.push(FieldError::new(
+        faults.add(
             pointer,
             message!(
                 "cidr.not-private",
                 "{block} is not a private range; a network's CIDR blocks must be inside {range_names}"
             ),
-        ));
+        );
     }
 }
 
@@ -220,7 +199,7 @@ fn check_same_cidr(faults: &mut Vec<FieldError>, old: &Cidr, new: &Cidr, detail:
             new.is_automatic() && allocated.is_some_and(|allocated| allocated.length == new.length)
         };
         if new != allocated && !new.is_some_and(left_to_us) {
-            faults.push(FieldError::new(pointer_of("/spec/cidr", version), IMMUTABLE));
+            faults.add(pointer_of("/spec/cidr", version), IMMUTABLE);
         }
     }
 }

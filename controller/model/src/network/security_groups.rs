@@ -1,11 +1,12 @@
 //! Security groups and their rules.
 
+use rempart_api::fields::FieldRules as _;
 use rempart_api::network::{Ports, Protocol, SecurityGroupRuleSpec, SecurityGroupSpec};
 use rempart_api::{Kind, Reference, Urn};
 
 use crate::core::message::Message;
 use crate::core::object::Object;
-use crate::core::refusal::FieldError;
+use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::references::literals_among;
 use crate::core::spec::{Link, LinkStrength, ReferenceTarget, SpecRules, StatusFields, without};
 use crate::core::state::State;
@@ -29,7 +30,7 @@ impl SpecRules for SecurityGroupSpec {
         for (field, count) in counts {
             if count > MAX_RULES {
                 let why = message!("rule.too-many", "must have at most {MAX_RULES} rules; got {count}");
-                faults.push(FieldError::new(format!("/spec/{field}"), why));
+                faults.add(format!("/spec/{field}"), why);
             }
         }
         for (position, rule) in rules.iter().enumerate().take(MAX_RULES) {
@@ -42,11 +43,7 @@ impl SpecRules for SecurityGroupSpec {
         for (position, rule) in self.rules.iter().flatten().enumerate() {
             links.extend(peers(&format!("/spec/rules/{position}"), rule));
         }
-        let refs = self.rule_refs.iter().flatten().enumerate();
-        links.extend(refs.map(|(position, rule)| {
-            let pointer = format!("/spec/ruleRefs/{position}");
-            Link::new(pointer, rule, Kind::SecurityGroupRule, LinkStrength::AtPut)
-        }));
+        links.extend(self.declared_links());
         links
     }
 
@@ -98,7 +95,7 @@ fn addresses<'a>(at: &str, rule: &'a SecurityGroupRuleSpec) -> Vec<(String, &'a 
 }
 
 fn check_rule(faults: &mut Vec<FieldError>, at: &str, rule: &SecurityGroupRuleSpec) {
-    let mut add = |field: &str, why: Message| faults.push(FieldError::new(format!("{at}{field}"), why));
+    let mut add = |field: &str, why: Message| faults.add(format!("{at}{field}"), why);
     if let Some(ports) = &rule.ports {
         if rule.protocol == Some(Protocol::Icmp) {
             add(

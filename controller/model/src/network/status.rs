@@ -2,11 +2,11 @@
 
 use rempart_api::network::{RouteTableSpec, SecurityGroupSpec};
 use rempart_api::{Kind, Phase, Status, Timestamp};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::routes::target_of;
 use super::security_groups::MAX_RULES;
-use crate::core::message::Message;
+use crate::core::message::{Message, MessageIds};
 use crate::core::object::Object;
 use crate::core::spec::ReferenceTarget;
 use crate::core::state::State;
@@ -24,8 +24,9 @@ fn held(object: &Object, target: &Object) -> Value {
 fn part_since(at: Timestamp, state: Phase, why: Option<(&str, Message)>) -> Value {
     let mut status = Status::default();
     status.enter(state, at);
-    status.explain(why.map(|(reason, message)| (reason, message.into())));
-    json!(status)
+    let mut ids = MessageIds::default();
+    status.explain(why.map(|(reason, message)| (reason, ids.text(message))));
+    ids.attach(status)
 }
 
 pub(super) fn routes(state: &State, object: &Object, table: &RouteTableSpec) -> Value {

@@ -24,7 +24,7 @@ use crate::core::agents::AgentFeature;
 use crate::core::cidr_block::{CidrBlock, address_of, number_of, parse_address};
 use crate::core::message::Message;
 use crate::core::object::{Detail, Object};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::Refusal;
 use crate::core::state::State;
 pub use balancer::trace_to_balancer;
 use filter::Traffic;
@@ -34,7 +34,7 @@ use filter::Traffic;
 /// # Errors
 /// `to` is neither an address nor an instance or a load balancer of the workspace.
 pub fn trace(state: &State, instance: &Object, connection: &Connection) -> Result<Trace, Refusal> {
-    let refuse = |why: Message| Refusal::invalid(vec![FieldError::new("/to", why)]);
+    let refuse = |why: Message| Refusal::invalid_at("/to", why);
     let (to, address) = (&connection.to, parse_address(&connection.to));
     if connection.inbound {
         return Ok(trace_inbound(state, instance, connection, address.map_err(refuse)?));
@@ -75,7 +75,7 @@ pub fn trace_to_public_address(
     public: IpAddr,
     connection: &Connection,
 ) -> Result<Trace, Refusal> {
-    let refuse = |why: Message| Refusal::invalid(vec![FieldError::new("/to", why)]);
+    let refuse = |why: Message| Refusal::invalid_at("/to", why);
     let source = match parse_address(&connection.to).map_err(refuse)? {
         source if source.is_unspecified() => any_address_like(public),
         source if source.is_ipv4() == public.is_ipv4() => source,

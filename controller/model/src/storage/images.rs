@@ -3,6 +3,7 @@
 pub(crate) mod capture;
 pub(crate) mod download;
 
+use rempart_api::fields::FieldRules as _;
 use rempart_api::image::{DISK_SIZE_GB, no_volume};
 use rempart_api::storage::ImageSpec;
 use rempart_api::tenancy::Countable;
@@ -10,10 +11,8 @@ use rempart_api::{Kind, Phase};
 
 use crate::core::explanation::{Explanation, FleetCauses, explain_deletion};
 use crate::core::object::{Detail, Object};
-use crate::core::refusal::FieldError;
-use crate::core::spec::{
-    Admission, Admitted, IMMUTABLE, Link, LinkStrength, SpecRules, StatusFields, without,
-};
+use crate::core::refusal::{Faults as _, FieldError};
+use crate::core::spec::{Admission, Admitted, IMMUTABLE, Link, SpecRules, StatusFields, without};
 use crate::core::state::State;
 use crate::core::state::usage::UsageSums;
 use crate::core::tx::Tx;
@@ -24,10 +23,7 @@ impl SpecRules for ImageSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let Some(source) = &self.source else { return };
         if self.block_storage_ref != no_volume() {
-            faults.push(FieldError::new(
-                "/spec/source",
-                message!("pull.both", "cannot be combined with blockStorageRef"),
-            ));
+            faults.add("/spec/source", message!("pull.both", "cannot be combined with blockStorageRef"));
         }
         download::check_source(source, faults);
     }
@@ -41,11 +37,7 @@ impl SpecRules for ImageSpec {
     }
 
     fn links(&self) -> Vec<Link<'_>> {
-        let source = &self.block_storage_ref;
-        if *source == no_volume() {
-            return Vec::new();
-        }
-        vec![Link::new("/spec/blockStorageRef", source, Kind::BlockStorage, LinkStrength::Copied).fixed()]
+        if self.block_storage_ref == no_volume() { Vec::new() } else { self.declared_links() }
     }
 
     fn new_detail(&self) -> Detail {

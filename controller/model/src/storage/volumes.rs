@@ -16,10 +16,8 @@ use rempart_api::{Kind, Reference, Urn};
 
 use crate::core::explanation::{Explanation, FleetCauses};
 use crate::core::object::{Detail, HardwareDisk, Object};
-use crate::core::refusal::FieldError;
-use crate::core::spec::{
-    Admission, Admitted, Link, LinkStrength, SpecRules, StatusFields, check_range, without,
-};
+use crate::core::refusal::{Faults as _, FieldError};
+use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, check_range, without};
 use crate::core::state::State;
 use crate::core::state::usage::UsageSums;
 use crate::core::tx::{ObjectChange, Tx};
@@ -33,7 +31,7 @@ impl SpecRules for BlockStorageSpec {
 
     fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
         if self.size_gb < old.size_gb {
-            faults.push(FieldError::new(
+            faults.add(
                 "/spec/sizeGB",
                 message!(
                     "volume.cannot-shrink",
@@ -41,17 +39,8 @@ impl SpecRules for BlockStorageSpec {
                     old.size_gb,
                     self.size_gb
                 ),
-            ));
+            );
         }
-    }
-
-    fn links(&self) -> Vec<Link<'_>> {
-        let mut links =
-            vec![Link::new("/spec/skuRef", &self.sku_ref, Kind::StorageSku, LinkStrength::AtPut).fixed()];
-        links.extend(self.source_image_ref.as_ref().map(|image| {
-            Link::new("/spec/sourceImageRef", image, Kind::Image, LinkStrength::Copied).fixed()
-        }));
-        links
     }
 
     fn new_detail(&self) -> Detail {
@@ -108,7 +97,7 @@ impl SpecRules for BlockStorageSpec {
 }
 
 impl SpecRules for StorageSkuSpec {
-    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+    without!(secrets, zone, admit, usage, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/iops", self.iops.into(), 1, 45_000);

@@ -167,7 +167,7 @@ impl World {
                 }
                 let host = name_of_host(host);
                 self.host_action(&host, HostAction::Drain(fallback));
-                let preview = rempart_model::preview_drain(&self.log.state, &host);
+                let preview = rempart_model::preview_drain(&self.log.state, &host, &mut Default::default());
                 assert_eq!(preview.is_some(), drain_status(&self.log.state, &host).is_some());
             }
             MigrationOperation::AttachRemote { pick } => self.attach_remote(pick),

@@ -40,7 +40,7 @@ pub(super) fn refused(error: PasskeyError) -> ApiError {
     if let PasskeyError::Rejected(why) = &error {
         tracing::info!(why, "rejected a passkey");
     }
-    forbidden(error.to_string())
+    forbidden(error.message())
 }
 
 pub(in crate::http) async fn show_support(Shared(settings): Shared<Arc<HttpSettings>>) -> Response {

@@ -15,6 +15,7 @@
 use std::cmp::Ordering;
 
 use rempart_api::StringMap;
+use rempart_model::{Message, message};
 use serde::{Deserialize, Serialize};
 
 mod number;
@@ -65,13 +66,18 @@ impl Comparison {
 }
 
 /// A selector syntax error, with position and reason.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("at character {at}: {why}")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SelectorError {
     /// Position, from 1.
     pub at: usize,
     /// The problem at that position, and the allowed syntax.
-    pub why: String,
+    pub why: Message,
+}
+
+impl From<SelectorError> for Message {
+    fn from(SelectorError { at, why }: SelectorError) -> Message {
+        message!("selector.error-at", "at character {at}: {why}")
+    }
 }
 
 impl Selector {
@@ -82,8 +88,10 @@ impl Selector {
     pub fn parse(text: &str) -> Result<Selector, SelectorError> {
         let length = text.chars().count();
         if length > MAX_CHARACTERS {
-            let why =
-                format!("a selector may have at most {MAX_CHARACTERS} characters, but this one has {length}");
+            let why = message!(
+                "selector.too-long",
+                "a selector may have at most {MAX_CHARACTERS} characters, but this one has {length}"
+            );
             return Err(SelectorError { at: MAX_CHARACTERS + 1, why });
         }
         let mut terms = Vec::new();
@@ -92,7 +100,7 @@ impl Selector {
             if terms.len() == MAX_TERMS {
                 return Err(SelectorError {
                     at,
-                    why: format!("a selector may have at most {MAX_TERMS} terms"),
+                    why: message!("selector.too-many-terms", "a selector may have at most {MAX_TERMS} terms"),
                 });
             }
             terms.push(Term::parse(part, at)?);
@@ -124,16 +132,22 @@ impl Term {
         let trimmed = part.trim_start();
         let at = at + part.chars().count() - trimmed.chars().count();
         let part = trimmed.trim_end();
-        let error = |offset: usize, why: &str| {
+        let error = |offset: usize, why: Message| {
             let at = at + part[..offset].chars().count();
-            SelectorError { at, why: why.to_owned() }
+            SelectorError { at, why }
         };
         if part.is_empty() {
-            return Err(error(0, "a term is missing; terms are separated by single commas"));
+            return Err(error(
+                0,
+                message!("selector.term-missing", "a term is missing; terms are separated by single commas"),
+            ));
         }
         if let Some(key) = part.strip_prefix('!') {
             if let Some(operator) = key.find(['=', '!', '<', '>']) {
-                return Err(error(operator + 1, "!key takes no value; use key!=value instead"));
+                return Err(error(
+                    operator + 1,
+                    message!("selector.negation-with-value", "!key takes no value; use key!=value instead"),
+                ));
             }
             return Ok(Term::Absent(key_of(key, &|why| error(1, why))?));
         }
@@ -147,7 +161,10 @@ impl Term {
             Some(number) => Ok(Term::Compared(key.clone(), comparison, number)),
             None => Err(error(
                 part.len() - value.len(),
-                "> >= < <= must be followed by a number, such as 5, -3 or 2.5",
+                message!(
+                    "selector.number-required",
+                    "> >= < <= must be followed by a number, such as 5, -3 or 2.5"
+                ),
             )),
         };
         if let Some(value) = after("!=") {
@@ -163,7 +180,10 @@ impl Term {
         } else if let Some(value) = after("<") {
             compared(Comparison::Less, value)
         } else {
-            Err(error(operator, "! must precede a key, or = as in key!=value"))
+            Err(error(
+                operator,
+                message!("selector.misplaced-negation", "! must precede a key, or = as in key!=value"),
+            ))
         }
     }
 
@@ -198,16 +218,17 @@ fn any(labels: &StringMap, key: &Pattern, wanted: impl Fn(&str) -> bool) -> bool
     }
 }
 
-fn key_of(text: &str, error: &dyn Fn(&str) -> SelectorError) -> Result<Pattern, SelectorError> {
+fn key_of(text: &str, error: &dyn Fn(Message) -> SelectorError) -> Result<Pattern, SelectorError> {
     let key = text.trim();
     if key.is_empty() {
-        return Err(error("the label key is missing"));
+        return Err(error(message!("selector.key-missing", "the label key is missing")));
     }
     if key.contains(char::is_whitespace) {
-        return Err(error(
+        return Err(error(message!(
+            "selector.whitespace-in-key",
             "a key must not contain whitespace; `in (...)` and `notin (...)` are not supported: write one term per value, such \
-             as key!=value",
-        ));
+             as key!=value"
+        )));
     }
     Ok(Pattern::new(key))
 }

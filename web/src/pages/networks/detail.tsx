@@ -100,6 +100,6 @@ function RouteTable({ table, subnets, scope }: { table: RoutingTable; subnets: S
 const explainRoute = ({ status: { state, conditions } }: Row) =>
   conditions[0]?.message && (
     <p class={`notice ${state === "error" ? "bad" : "busy"}`} role="status">
-      <ApiMessage>{conditions[0].message}</ApiMessage>
+      <ApiMessage id={conditions[0].messageId}>{conditions[0].message}</ApiMessage>
     </p>
   );

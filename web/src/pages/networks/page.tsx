@@ -1,6 +1,7 @@
 // The networks page, with a reachability diagram. The API computes each result from its own state; no packets are sent.
 
 import { useEffect, useState } from "preact/hooks";
+import type { TraceStep } from "rempart-api";
 import { find, get } from "../../api/call";
 import { collection, type Scope } from "../../api/path";
 import { useLoaded } from "../../api/poll";
@@ -154,7 +155,7 @@ function NetworkDiagramView({ scope }: { scope: Scope }) {
                 { title: t.from, cell: (name) => (name === INBOUND ? t.internet : from) },
                 { title: t.to, cell: (name) => (name === INBOUND ? from : name === INTERNET ? t.internet : name) },
                 { title: t.result, cell: (name) => <Outcome step={traces.get(name)!.steps.at(-1)!} /> },
-                { title: t.reason, cell: (name) => <ApiMessage>{traces.get(name)!.steps.at(-1)?.message}</ApiMessage> },
+                { title: t.reason, cell: (name) => reasonOf(traces.get(name)!.steps.at(-1)) },
               ]}
             />
           )}
@@ -166,3 +167,5 @@ function NetworkDiagramView({ scope }: { scope: Scope }) {
     </>
   );
 }
+
+const reasonOf = (step: TraceStep | undefined) => <ApiMessage id={step?.messageId}>{step?.message}</ApiMessage>;

@@ -11,6 +11,7 @@ import { Badge } from "../../components/state";
 import { MessageCaption } from "../../components/values";
 import { Warnings } from "../../components/warnings";
 import { t } from "../../locales/region";
+import { rememberWarnings } from "../../messages";
 import { resourceColumn } from "./tenant-resource";
 
 const MOVES = "/providers/rempart.dry-run/v1/moves";
@@ -43,7 +44,7 @@ function usePreview(body: MoveRequest): { preview?: MovePreview; error?: unknown
   useEffect(() => {
     const controller = new AbortController();
     void call<MovePreview>({ method: "POST", path: MOVES, body }, controller.signal).then(
-      (preview) => controller.signal.aborted || setAnswer({ key, preview }),
+      (preview) => controller.signal.aborted || setAnswer({ key, preview: rememberWarnings(preview) }),
       (error: unknown) => controller.signal.aborted || setAnswer({ key, error }),
     );
     return () => controller.abort();
@@ -71,7 +72,7 @@ export function DrainPreview({ host, fallback }: { host: string; fallback: Drain
               <>
                 <Badge tone={TONES[effectOf(move)]}>{t.moveEffects[effectOf(move)]}</Badge>
                 {move.target && ` → ${move.target}`}
-                <MessageCaption text={move.reason} />
+                <MessageCaption text={move.reason} id={move.reasonId} />
               </>
             ),
           },

@@ -1,6 +1,7 @@
 // Host drains: the request with its fallback, and the progress and setbacks that the server reports.
 
 import { useState } from "preact/hooks";
+import type { MessageId } from "rempart-api";
 import { actionRequest } from "../../api/call";
 import type { DrainFallback } from "../../api/resource";
 import { RequestButton } from "../../components/action-buttons";
@@ -28,7 +29,7 @@ export interface DrainStatus {
   fallback: DrainFallback;
   settled: boolean;
   running: number;
-  remaining: { resource: string; state: keyof typeof TONES; message: string }[];
+  remaining: { resource: string; state: keyof typeof TONES; message: string; messageId?: MessageId }[];
 }
 
 /** A setback since the drain was last requested. The OpenAPI document does not describe it either. */
@@ -99,8 +100,8 @@ export function DrainProgress({ drain, events }: { drain: DrainStatus; events: D
             { title: t.state, cell: ({ state }) => <Badge tone={TONES[state]}>{t.drainItemStates[state]}</Badge> },
             {
               title: t.details,
-              cell: ({ state, message }) =>
-                state === "migrating" ? <a href="/region/migrations">{message}</a> : <ApiMessage>{message}</ApiMessage>,
+              cell: ({ state, message, messageId }) =>
+                state === "migrating" ? <a href="/region/migrations">{message}</a> : <ApiMessage id={messageId}>{message}</ApiMessage>,
             },
           ]}
         />

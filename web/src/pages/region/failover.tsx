@@ -1,5 +1,6 @@
 // The failover of an unreachable host: its fence, the resources that are left on it, and the operator's actions.
 
+import type { MessageId } from "rempart-api";
 import { actionRequest } from "../../api/call";
 import { RequestButton } from "../../components/action-buttons";
 import { command } from "../../components/commands";
@@ -19,6 +20,7 @@ interface FailoverItem {
   resource: string;
   automatic: boolean;
   blocked?: string;
+  blockedId?: MessageId;
   localVolumes?: { name: string; backedUpAt?: string }[];
 }
 
@@ -121,7 +123,7 @@ export function FailoverProgress({ failover }: { failover: FailoverStatus }) {
               cell: (item) => (
                 <>
                   <Badge tone={ITEM_TONES[stateOf(item)]}>{t.failoverItemStates[stateOf(item)]}</Badge>
-                  <MessageCaption text={item.blocked} />
+                  <MessageCaption text={item.blocked} id={item.blockedId} />
                 </>
               ),
             },

@@ -43,7 +43,7 @@ pub enum BatchOrigin {
 pub struct ExpectedVersion {
     /// Uid of the resource.
     pub uid: Uuid,
-    /// Its resource version.
+    /// The resource version.
     pub resource_version: u64,
 }
 

@@ -12,9 +12,9 @@ use crate::core::object::StoredPasskey;
 pub struct UserCommand {
     /// The account.
     pub urn: Urn,
-    /// Its uid, as the caller has read it.
+    /// The user's uid, as the caller has read it.
     pub uid: Uuid,
-    /// Its generation, as the caller has read it.
+    /// The user's generation, as the caller has read it.
     pub generation: u32,
     /// The change.
     pub event: UserEvent,

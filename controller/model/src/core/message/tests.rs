@@ -17,9 +17,8 @@ fn arguments_are_listed_in_the_order_of_the_template() {
 
 #[test]
 fn joined_messages_keep_their_ids_and_separators() {
-    let (first, advice) = (message!("a", "One."), message!("b", " Two."));
-    let spaced = json!({"id": "sequence", "args": [" ", {"id": "b"}]});
-    assert_eq!(json!(message!(_, "{first}{advice}").id())["args"], json!([{"id": "a"}, spaced]));
+    let (first, advice) = (message!("a", "One."), message!("b", "Two."));
+    assert_eq!(json!(message!(_, "{first} {advice}").id())["args"], json!([{"id": "a"}, " ", {"id": "b"}]));
     assert_eq!(json!(first.followed_by("Stored.").id())["args"], json!([{"id": "a"}, " ", "Stored."]));
     assert_eq!(first.followed_by("").id(), first.id());
     assert_eq!(Message::join(["x", "y"], ", ").id(), None);

@@ -99,8 +99,9 @@ impl CpuModel {
     }
 }
 
-/// Flags that QEMU's guide recommends in addition to a model. Their order defines the bits of [`CpuFeatures`], which are never
-/// stored.
+/// Flags that mitigate CPU vulnerabilities, report on them, or make mitigations cheap: those that QEMU's guide for KVM names
+/// (`docs/system/cpu-models-x86.rst.inc`), less `tsx-ctrl`, which is for guests with TSX; and `arch-capabilities`, without which a
+/// guest does not see `mds-no` and `taa-no`. Their order defines the bits of [`CpuFeatures`], which are never stored.
 const FEATURES: [&str; 13] = [
     "pcid",
     "spec-ctrl",
@@ -125,7 +126,7 @@ impl CpuFeatures {
     /// None.
     pub const NONE: CpuFeatures = CpuFeatures(0);
 
-    /// Returns the known flags among `names`; a newer agent may report more.
+    /// Returns the known flags among `names`; agents report all flags of their host.
     pub fn among(names: &[String]) -> CpuFeatures {
         names.iter().filter_map(|name| Self::bit(name)).fold(Self::NONE, |all, one| CpuFeatures(all.0 | one))
     }

@@ -10,7 +10,7 @@ use uuid::Uuid;
 use crate::core::message::Message;
 use crate::core::object::{HardwareDisk, Object};
 use crate::core::planner::Planner;
-use crate::core::refusal::{FieldError, Refusal, RefusalClass};
+use crate::core::refusal::{Refusal, RefusalClass};
 use crate::core::state::permissions::VerbSet;
 use crate::core::state::{SHARED_TENANT, canonical_tenant, is_shared};
 
@@ -19,7 +19,7 @@ const MAX_SUGGESTIONS: usize = 12;
 
 /// Refuses the field at `pointer` of the request.
 pub(crate) fn invalid(pointer: &str, why: impl Into<Message>) -> Refusal {
-    Refusal::invalid(vec![FieldError::new(pointer, why)])
+    Refusal::invalid_at(pointer, why)
 }
 
 /// Returns the URN of the resource called `name` beside `from`. `pointer` is the field of the request that holds the name.

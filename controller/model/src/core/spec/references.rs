@@ -10,7 +10,7 @@ use rempart_api::{Beside, Kind, Reference, ReferenceError, Urn, check_name, chec
 use super::Link;
 use crate::core::command::PutCommand;
 use crate::core::message::Message;
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, Refusal};
 use crate::core::state::{SHARED_TENANT, State, canonical_tenant, is_shared, resolve_in_any_network};
 
 /// Refuses references that exceed SECA's bounds, contradict themselves, or name an impossible target: another region, another tenant
@@ -31,7 +31,7 @@ pub fn check_references(state: &State, put: &PutCommand) -> Result<(), Refusal> 
             continue;
         }
         if let Err(why) = check_bounds(link.reference).and_then(|()| check_link(&link, &put.urn, region)) {
-            faults.push(FieldError::new(link.pointer, why));
+            faults.add(link.pointer, why);
         }
     }
     for (pointer, literal) in put.spec.rules().literals() {
@@ -39,10 +39,10 @@ pub fn check_references(state: &State, put: &PutCommand) -> Result<(), Refusal> 
             continue;
         }
         if let Err(why) = check_bounds(literal).and_then(|()| check_literal(literal, region)) {
-            faults.push(FieldError::new(pointer, why));
+            faults.add(pointer, why);
         }
     }
-    if faults.is_empty() { Ok(()) } else { Err(Refusal::invalid(faults)) }
+    faults.into_result()
 }
 
 fn check_bounds(reference: &Reference) -> Result<(), Message> {

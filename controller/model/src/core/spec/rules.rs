@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use rempart_api::fields::FieldRules;
 use rempart_api::{Phase, Reference, Urn};
 
 use super::{Link, Spec, StatusFields};
@@ -16,12 +17,9 @@ use crate::core::state::usage::UsageSums;
 use crate::core::tx::{ObjectChange, Tx};
 
 /// The behaviour of a kind. In each hook, `self` is the spec of `object`.
-pub(crate) trait SpecRules {
+pub(crate) trait SpecRules: FieldRules {
     /// Validates the spec's bounds, patterns and enumerations, and its zones against the region.
     fn check(&self, state: &State, faults: &mut Vec<FieldError>);
-
-    /// Returns every reference in the spec.
-    fn links(&self) -> Vec<Link<'_>>;
 
     /// Returns the secret fields by name. `State` stores them sealed.
     fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)>;
@@ -53,7 +51,12 @@ pub(crate) trait SpecRules {
     where
         Self: Sized;
 
-    /// Checks immutable fields against `old`, the current spec.
+    /// Returns every reference in the spec. A kind adds those that are nested, or that can name several kinds.
+    fn links(&self) -> Vec<Link<'_>> {
+        self.declared_links()
+    }
+
+    /// Checks the changes from `old`, the current spec, that `#[immutable]` cannot judge.
     fn check_change(&self, _old: &Self, _detail: &Detail, _faults: &mut Vec<FieldError>)
     where
         Self: Sized,
@@ -120,7 +123,6 @@ impl<KindSpec> Admission<'_, KindSpec> {
 macro_rules! without {
     ($($hook:ident),+) => { $(without!(@$hook);)+ };
     (@check) => { fn check(&self, _: &$crate::core::state::State, _: &mut Vec<$crate::core::refusal::FieldError>) {} };
-    (@links) => { fn links(&self) -> Vec<$crate::core::spec::Link<'_>> { Vec::new() } };
     (@secrets) => {
         fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> { Vec::new() }
         without!(@redacted);

@@ -5,7 +5,7 @@
 //! either form.
 
 use super::Spec;
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
 
 /// Prefix of a sealed text; base64 follows.
 pub const SEALED_PREFIX: &str = "sealed:v1:";
@@ -30,12 +30,12 @@ impl Spec {
                     "request.sealed-prefix",
                     "must not start with {SEALED_PREFIX:?}, which is reserved for values sealed by the control plane"
                 );
-                faults.push(FieldError::new(pointer, why));
+                faults.add(pointer, why);
             } else {
                 check_clear(&mut faults, &pointer, text);
             }
         }
-        if faults.is_empty() { Ok(()) } else { Err(Refusal::invalid(faults)) }
+        faults.into_result()
     }
 }
 
@@ -44,24 +44,24 @@ pub(crate) fn check_stored(faults: &mut Vec<FieldError>, pointer: &str, text: &s
     if !text.starts_with(SEALED_PREFIX) {
         check_clear(faults, pointer, text);
     } else if text.len() > MAX_SEALED_BYTES {
-        faults.push(FieldError::new(
+        faults.add(
             pointer,
             message!(
                 "request.sealed-too-long",
                 "must be at most {MAX_SEALED_BYTES} bytes when sealed; got {}",
                 text.len()
             ),
-        ));
+        );
     }
 }
 
 fn check_clear(faults: &mut Vec<FieldError>, pointer: &str, text: &str) {
     let length = text.chars().count();
     if length > MAX_CLEAR_CHARACTERS {
-        faults.push(FieldError::new(
+        faults.add(
             pointer,
             message!("request.too-long", "must have at most {MAX_CLEAR_CHARACTERS} characters; got {length}"),
-        ));
+        );
     }
 }
 

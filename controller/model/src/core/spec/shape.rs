@@ -39,6 +39,15 @@ pub enum SpecErrorKind {
 /// # Errors
 /// When it has another shape.
 pub fn read_shape<T: serde::de::DeserializeOwned>(root: &str, json: &Value) -> Result<T, SpecError> {
+    read(root, json, None)
+}
+
+/// With the `kind` of a spec, an error gives the bounds of a number, which its type does not carry.
+fn read<T: serde::de::DeserializeOwned>(
+    root: &str,
+    json: &Value,
+    kind: Option<Kind>,
+) -> Result<T, SpecError> {
     serde_path_to_error::deserialize(StrictValue(json)).map_err(|error| {
         let mut below = String::new();
         for segment in error.path().iter() {
@@ -63,7 +72,7 @@ pub fn read_shape<T: serde::de::DeserializeOwned>(root: &str, json: &Value) -> R
             Some(Value::Null) => required(pointer),
             found => SpecError {
                 pointer,
-                message: client_message(&text, &below, found),
+                message: client_message(&text, &below, found, kind),
                 kind: classify(&text, found),
             },
         }
@@ -95,27 +104,11 @@ fn is_integer_type(expected: &str) -> bool {
 /// Reads a client's spec. `10.0` is a whole number to JSON Schema, and some clients write it so.
 pub(super) fn read_spec<T: serde::de::DeserializeOwned>(kind: Kind, json: &Value) -> Result<T, SpecError> {
     // A workspace's spec is stored as it was sent.
-    let read = match kind != Kind::Workspace && has_pointed(json) {
-        true => read_shape("/spec", &normalise_integers(json)),
-        false => read_shape("/spec", json),
-    };
-    read.map_err(|error| with_bounds(kind, error))
-}
-
-/// Adds the field's bounds, which its type does not carry, to the error message.
-fn with_bounds(kind: Kind, mut error: SpecError) -> SpecError {
-    let below = error.pointer.strip_prefix("/spec").unwrap_or_default();
-    if let Some((least, most)) = fields::bounds(kind, below) {
-        error.message = error.message.replace_argument(
-            &UNSIGNED_INTEGER,
-            &message!("type.integer-range", "an integer between {least} and {most}"),
-        );
+    match kind != Kind::Workspace && has_pointed(json) {
+        true => read("/spec", &normalise_integers(json), Some(kind)),
+        false => read("/spec", json, Some(kind)),
     }
-    error
 }
-
-/// Description of an unsigned integer whose bounds are unknown.
-const UNSIGNED_INTEGER: Message = message!("type.unsigned", "a non-negative integer");
 
 /// Returns the integer value of a number written as `N.0`.
 fn as_integer(json: &Value) -> Option<i64> {
@@ -150,7 +143,7 @@ fn quoted<'a>(text: &'a str, before: &str) -> Option<&'a str> {
 }
 
 /// Rewrites a serde error for clients. Uses only its `expected` suffix, since the text before it may be client input.
-fn client_message(text: &str, field: &str, actual: Option<&Value>) -> Message {
+fn client_message(text: &str, field: &str, actual: Option<&Value>, kind: Option<Kind>) -> Message {
     // The value may be a secret under a misspelt name.
     if text.starts_with("unknown field") {
         let known =
@@ -164,16 +157,12 @@ fn client_message(text: &str, field: &str, actual: Option<&Value>) -> Message {
     let Some((_, expected)) = text.rsplit_once(", expected ") else {
         return text.chars().take(200).collect::<String>().into();
     };
+    let wanted = expectation(expected, kind.and_then(|kind| fields::bounds(kind, field)));
     let choice = expected.contains('`');
     if let Some(Value::String(text)) = actual.filter(|_| expects_number(expected)) {
-        return message!(
-            "field.got-string",
-            "must be {}; got a string{}",
-            expectation(expected),
-            as_number(text, field)
-        );
+        return message!("field.got-string", "must be {}; got a string{}", wanted, as_number(text, field));
     }
-    message!("field.wrong-type", "must be {}; got {}", expectation(expected), describe_value(actual, choice))
+    message!("field.wrong-type", "must be {}; got {}", wanted, describe_value(actual, choice))
 }
 
 fn expects_number(expected: &str) -> bool {
@@ -202,9 +191,12 @@ fn as_number(text: &str, field: &str) -> Message {
     }
 }
 
-fn expectation(expected: &str) -> Message {
+fn expectation(expected: &str, bounds: Option<(u64, u64)>) -> Message {
     match expected {
-        "u8" | "u16" | "u32" | "u64" | "usize" => UNSIGNED_INTEGER,
+        "u8" | "u16" | "u32" | "u64" | "usize" => match bounds {
+            Some((least, most)) => message!("type.integer-range", "an integer between {least} and {most}"),
+            None => message!("type.unsigned", "a non-negative integer"),
+        },
         "i32" | "i64" | "isize" => message!("type.integer", "an integer"),
         "f32" | "f64" => message!("type.number", "a number"),
         "a boolean" => message!("type.boolean", "true or false"),

@@ -6,7 +6,7 @@ use rempart_api::{Kind, Timestamp, Urn};
 
 use super::fence::stale_step;
 use crate::core::object::{Detail, HostDetail};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::Refusal;
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 
@@ -32,10 +32,7 @@ pub(crate) fn admit(
         && host.bmc.as_ref().is_some_and(|bmc| bmc.trouble.is_some());
     if new.bmc_password.is_none() {
         let missing = || {
-            Refusal::invalid(vec![FieldError::new(
-                "/spec/bmcPassword",
-                message!("bmc.required", "is required for a new BMC"),
-            )])
+            Refusal::invalid_at("/spec/bmcPassword", message!("bmc.required", "is required for a new BMC"))
         };
         new.bmc_password.clone_from(&old.ok_or_else(missing)?.bmc_password);
     }

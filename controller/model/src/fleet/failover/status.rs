@@ -7,6 +7,7 @@ use rempart_api::failover::{
 };
 
 use super::{Evacuation, PowerOffCause, evacuation_order, has_local_data};
+use crate::core::message::MessageIds;
 use crate::core::object::{Fence, Object};
 use crate::core::state::State;
 use crate::core::version::ClusterVersion;
@@ -15,7 +16,7 @@ use crate::core::version::ClusterVersion;
 const MAX_PLANNED_HOSTS: usize = 10;
 
 /// Returns the failover of a host; `None` unless it is unreachable or fenced.
-pub(crate) fn failover_status(state: &State, host: &str) -> Option<FailoverStatus> {
+pub(crate) fn failover_status(state: &State, host: &str, ids: &mut MessageIds) -> Option<FailoverStatus> {
     let detail = state.host_detail(host).filter(|_| state.core.version >= ClusterVersion::WITH_FAILOVER)?;
     let fence = detail.fence.as_deref();
     if fence.is_none() && (detail.reachable || !detail.was_seen()) {
@@ -30,9 +31,9 @@ pub(crate) fn failover_status(state: &State, host: &str) -> Option<FailoverStatu
     let looks_ahead = fence.is_some()
         || state.hosts().filter(|(_, other)| other.was_seen() && !other.reachable).count()
             <= MAX_PLANNED_HOSTS;
-    let item = |subject: &Object| {
+    let mut item = |subject: &Object| {
         let obstacle = looks_ahead.then(|| Evacuation::obstacle(state, host, subject)).flatten();
-        item(state, subject, obstacle.map(|why| why.to_string()))
+        item(state, subject, obstacle.map(|why| ids.text(why.message())))
     };
     Some(FailoverStatus {
         state: match fence {

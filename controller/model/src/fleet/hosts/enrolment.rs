@@ -14,7 +14,7 @@ use uuid::Uuid;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::{EnrolCommand, TokenUse};
 use crate::core::object::{Detail, HostCredential};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, Refusal};
 use crate::core::spec::{Spec, check_digest, check_zone};
 use crate::core::tx::Tx;
 
@@ -26,15 +26,13 @@ impl Tx {
     pub(crate) fn enrol(&mut self, enrol: &EnrolCommand) -> Outcome {
         let mut faults = Vec::new();
         if let Err(error) = rempart_api::check_short_name(&enrol.host) {
-            faults.push(FieldError::new("/host", error.to_string()));
+            faults.add("/host", error.to_string());
         }
         check_digest(&mut faults, "/keySha256", &enrol.key_sha256);
         if let Some(zone) = &enrol.zone {
             check_zone(&self.state, &mut faults, "/zone", zone);
         }
-        if !faults.is_empty() {
-            return Err(Refusal::invalid(faults));
-        }
+        faults.into_result()?;
         self.consume_token(&enrol.token)?;
         let urn = Urn::global(Kind::Host, &enrol.host);
         let mut object = match self.state.get(&urn) {

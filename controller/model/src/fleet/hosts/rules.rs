@@ -3,8 +3,9 @@
 use rempart_api::fleet::{HostSpec, Overcommit};
 
 use crate::core::explanation::{Explanation, FleetCauses};
+use crate::core::message::MessageIds;
 use crate::core::object::{CpuModel, Detail, Object};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{
     Admission, Admitted, Spec, SpecRules, StatusFields, check_range, check_same, check_text, check_zone,
     secret, without,
@@ -15,7 +16,7 @@ use crate::fleet::failover::bmc;
 use crate::fleet::migration::drain_events;
 
 impl SpecRules for HostSpec {
-    without!(links, usage, explain, dependents);
+    without!(usage, explain, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_zone(state, faults, "/spec/zone", &self.zone);
@@ -24,10 +25,10 @@ impl SpecRules for HostSpec {
             && CpuModel::of_name(name).is_none()
         {
             let names = CpuModel::NEWEST_FIRST.map(CpuModel::name).join(", ");
-            faults.push(FieldError::new(
+            faults.add(
                 "/spec/cpuModel",
                 message!("host.unknown-cpu-model", "must be one of the supported CPU models: {names}"),
-            ));
+            );
         }
         if let Some(overcommit) = &self.overcommit {
             let Overcommit { vcpu_percent, memory_percent, disk_percent } = *overcommit;
@@ -52,7 +53,7 @@ impl SpecRules for HostSpec {
     }
 
     fn redacted(&self) -> Option<Spec> {
-        let mut shown = self.clone();
+        let mut shown = self.bmc_password.is_some().then(|| self.clone())?;
         shown.bmc_password.take().map(|_| shown.into())
     }
 
@@ -74,7 +75,9 @@ impl SpecRules for HostSpec {
     }
 
     fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
-        fields.set_members(super::status::host_status(state, object));
+        let mut ids = MessageIds::default();
+        let status = super::status::describe_host(state, object, &mut ids);
+        fields.set_members(ids.attach(status));
         fields.set_list("drainEvents", drain_events(state, object.urn.name()));
     }
 
@@ -88,27 +91,24 @@ fn check_bmc(host: &HostSpec, faults: &mut Vec<FieldError>) {
     let HostSpec { bmc_url, bmc_username, bmc_password, bmc_certificate_sha256, .. } = host;
     let Some(url) = bmc_url else {
         if bmc_username.is_some() || bmc_password.is_some() || bmc_certificate_sha256.is_some() {
-            faults.push(FieldError::new(
+            faults.add(
                 "/spec/bmcUrl",
                 message!("bmc.url-required", "is required with any other setting of a BMC"),
-            ));
+            );
         }
         return;
     };
     check_text(faults, "/spec/bmcUrl", url, 255);
     let is_forbidden = |character: char| character.is_whitespace() || "@?#".contains(character);
     if url.strip_prefix("https://").is_none_or(|rest| rest.is_empty() || rest.contains(is_forbidden)) {
-        faults.push(FieldError::new(
+        faults.add(
             "/spec/bmcUrl",
             message!("bmc.url-invalid", "must be an HTTPS URL without credentials, query or fragment"),
-        ));
+        );
     }
     match bmc_username {
         Some(name) if !name.is_empty() => check_text(faults, "/spec/bmcUsername", name, 255),
-        _ => faults.push(FieldError::new(
-            "/spec/bmcUsername",
-            message!("bmc.required", "is required for a new BMC"),
-        )),
+        _ => faults.add("/spec/bmcUsername", message!("bmc.required", "is required for a new BMC")),
     }
     if let Some(password) = bmc_password {
         secret::check_stored(faults, "/spec/bmcPassword", password);
@@ -118,9 +118,9 @@ fn check_bmc(host: &HostSpec, faults: &mut Vec<FieldError>) {
         text.len() < 96 && digits.len() == 64 && digits.bytes().all(|digit| digit.is_ascii_hexdigit())
     };
     if !bmc_certificate_sha256.iter().all(is_fingerprint) {
-        faults.push(FieldError::new(
+        faults.add(
             "/spec/bmcCertificateSha256",
             message!("bmc.fingerprint-invalid", "must be 64 hexadecimal digits, with or without colons"),
-        ));
+        );
     }
 }

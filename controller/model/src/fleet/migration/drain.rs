@@ -12,6 +12,7 @@ use super::obstacle::MoveObstacle;
 use super::plan::moves_live;
 use super::waits::STALL_LIMIT_SECONDS;
 use super::{MigrationPlan, awaited_change};
+use crate::core::message::Message;
 use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, DrainDetail, GuestImpact, MigrationDetail, Object};
 use crate::core::state::State;
@@ -31,13 +32,13 @@ pub(crate) enum DrainAction<'a> {
         spec: MigrationSpec,
         target: String,
         /// The reason why a running guest cannot be migrated live.
-        fallback_reason: Option<String>,
+        fallback_reason: Option<Message>,
     },
     /// Wait for this migration of it.
     Follow(&'a Object),
     /// Shut it down, because it cannot move for this reason.
-    ShutDown(String),
-    None(DrainItemState, String),
+    ShutDown(Message),
+    None(DrainItemState, Message),
 }
 
 /// Returns the instances and the unattached volumes of a host.
@@ -50,15 +51,17 @@ pub(crate) fn subjects<'a>(state: &'a State, host: &'a str) -> impl Iterator<Ite
 }
 
 pub(crate) fn next_action<'a>(state: &'a State, drain: &DrainDetail, subject: &Object) -> DrainAction<'a> {
-    let waiting = |message: &str| DrainAction::None(DrainItemState::Waiting, message.to_owned());
+    let waiting = |message: Message| DrainAction::None(DrainItemState::Waiting, message);
     if let Some(migration) = subject.incoming().and_then(|incoming| state.by_uid(incoming.migration)) {
         return DrainAction::Follow(migration);
     }
     let is_stopped = matches!(&subject.detail, Detail::Instance(instance) if drain.stopped.get(&subject.uid) == Some(&instance.power.generation));
     if is_stopped && !is_on(subject) {
         let restart = restart_condition(state, subject);
-        let message =
-            drain.reasons.get(&subject.uid).map(|why| format!("{restart}; it could not move: {why}"));
+        let message = drain
+            .reasons
+            .get(&subject.uid)
+            .map(|why| message!("drain.stopped-because", "{restart}; it could not move: {why}"));
         return DrainAction::None(DrainItemState::Stopped, message.unwrap_or(restart));
     }
     let is_failing = subject.work().is_some_and(|work| work.observed().obstacle().is_some());
@@ -73,14 +76,15 @@ pub(crate) fn next_action<'a>(state: &'a State, drain: &DrainDetail, subject: &O
     });
     if is_in_transition && is_reachable && !is_failing && !is_stuck && overdue(state, subject).is_none() {
         return match state.held_volume(subject) {
-            Some(volume) => {
-                waiting(&format!("its guest has two minutes to release the detached volume {volume}"))
-            }
-            None => waiting("a change is in progress"),
+            Some(volume) => waiting(message!(
+                "drain.releasing-volume",
+                "its guest has two minutes to release the detached volume {volume}"
+            )),
+            None => waiting(message!("drain.changing", "a change is in progress")),
         };
     }
     if state.is_finishing_migration(subject.uid) {
-        return waiting("its last migration is finishing");
+        return waiting(message!("drain.finishing", "its last migration is finishing"));
     }
     let mut attempts = state.attempts(subject.uid);
     attempts.retain(|(migration, _)| migration.created_at >= drain.since);
@@ -88,7 +92,7 @@ pub(crate) fn next_action<'a>(state: &'a State, drain: &DrainDetail, subject: &O
     let cancelled =
         attempts.iter().find(|(_, detail)| detail.progress.outcome == Some(MigrationOutcome::Cancelled));
     if let Some((migration, _)) = cancelled {
-        let why = format!("migration {} was cancelled", migration.urn.name());
+        let why = message!("drain.cancelled", "migration {} was cancelled", migration.urn.name());
         return DrainAction::None(DrainItemState::Blocked, why);
     }
     let failed =
@@ -96,11 +100,11 @@ pub(crate) fn next_action<'a>(state: &'a State, drain: &DrainDetail, subject: &O
     let failed: Vec<_> = failed.map(|(migration, detail)| (migration.urn.name(), detail)).collect();
     let can_stop = is_reachable && matches!(&subject.detail, Detail::Instance(instance) if instance.power.on);
     let action = next_attempt(state, subject, &failed, None).or_else(|why| match drain.fallback {
-        DrainFallback::Cold if can_stop => next_attempt(state, subject, &failed, Some(why.to_string())),
-        DrainFallback::Shutdown if can_stop => Ok(DrainAction::ShutDown(why.to_string())),
+        DrainFallback::Cold if can_stop => next_attempt(state, subject, &failed, Some(why.message())),
+        DrainFallback::Shutdown if can_stop => Ok(DrainAction::ShutDown(why.message())),
         _ => Err(why),
     });
-    action.unwrap_or_else(|why| DrainAction::None(DrainItemState::Blocked, why.to_string()))
+    action.unwrap_or_else(|why| DrainAction::None(DrainItemState::Blocked, why.message()))
 }
 
 /// Plans a migration after the `failed` ones, which are listed by name, newest first. With a `fallback_reason`, it is cold.
@@ -108,7 +112,7 @@ fn next_attempt(
     state: &State,
     subject: &Object,
     failed: &[(&str, &MigrationDetail)],
-    fallback_reason: Option<String>,
+    fallback_reason: Option<Message>,
 ) -> Result<DrainAction<'static>, MoveObstacle> {
     let cold = fallback_reason.is_some();
     let reason = |detail: &MigrationDetail| detail.progress.failure.clone().unwrap_or_default();
@@ -144,10 +148,13 @@ fn has_customer_key(state: &State, instance: &Object) -> bool {
 }
 
 /// Says when a guest that the drain shuts down runs again. A host loses its tenants' keys when it reboots.
-pub(crate) fn restart_condition(state: &State, instance: &Object) -> String {
+pub(crate) fn restart_condition(state: &State, instance: &Object) -> Message {
     match has_customer_key(state, instance) {
-        true => "starts again when the host is uncordoned and its tenant has unlocked its volumes".to_owned(),
-        false => "starts again when the host is uncordoned".to_owned(),
+        true => message!(
+            "drain.stopped-until-unlocked",
+            "starts again when the host is uncordoned and its tenant has unlocked its volumes"
+        ),
+        false => message!("drain.stopped", "starts again when the host is uncordoned"),
     }
 }
 

@@ -7,6 +7,7 @@ use rempart_api::migration::{
 
 use super::drain::{DrainAction, OUTAGE_GRACE_MINUTES, latest_outage, migrations_at_limit, next_action};
 use super::{GuestOutage, subjects};
+use crate::core::message::{Message, MessageIds};
 use crate::core::object::instance::is_on;
 use crate::core::object::{GuestImpact, MigrationDetail, Object};
 use crate::core::state::State;
@@ -14,26 +15,38 @@ use crate::core::transition::overdue;
 
 /// Returns the progress of a host's drain; `None` unless it is being drained.
 pub fn drain_status(state: &State, host: &str) -> Option<DrainStatus> {
+    describe_drain(state, host, &mut MessageIds::default())
+}
+
+pub(crate) fn describe_drain(state: &State, host: &str, ids: &mut MessageIds) -> Option<DrainStatus> {
     let drain = state.host_detail(host)?.drain.as_deref()?;
     let shutdown = match latest_outage(state) {
         Some((_, host)) => {
-            format!("will be shut down once {host} has been unavailable for {OUTAGE_GRACE_MINUTES} minutes")
+            message!(
+                "drain.will-stop-later",
+                "will be shut down once {host} has been unavailable for {OUTAGE_GRACE_MINUTES} minutes"
+            )
         }
-        None => "will be shut down".to_owned(),
+        None => message!("drain.will-stop", "will be shut down"),
     };
     let is_jammed =
         migrations_at_limit(state, host).is_some_and(|all| all.iter().all(|one| is_stuck(state, one)));
     let item = |subject: &Object| {
         let (state, message) = match next_action(state, drain, subject) {
-            DrainAction::Migrate { .. } if is_jammed => {
-                (DrainItemState::Blocked, "waits for the overdue migrations of its host".to_owned())
+            DrainAction::Migrate { .. } if is_jammed => (
+                DrainItemState::Blocked,
+                message!("drain.behind-overdue", "waits for the overdue migrations of its host"),
+            ),
+            DrainAction::Migrate { target, .. } => {
+                (DrainItemState::Waiting, message!("drain.can-move", "can move to {target}"))
             }
-            DrainAction::Migrate { target, .. } => (DrainItemState::Waiting, format!("can move to {target}")),
             DrainAction::Follow(migration) => progress_of(state, migration),
-            DrainAction::ShutDown(why) => (DrainItemState::Waiting, format!("{why}; {shutdown}")),
+            DrainAction::ShutDown(why) => {
+                (DrainItemState::Waiting, message!("list.semicolon", "{why}; {shutdown}"))
+            }
             DrainAction::None(state, message) => (state, message),
         };
-        DrainItem { resource: subject.urn.to_string(), state, message }
+        DrainItem { resource: subject.urn.to_string(), state, message: ids.text(message) }
     };
     let mut remaining: Vec<DrainItem> = subjects(state, host).map(item).collect();
     // Migrations to this host, and those whose copy it still has.
@@ -43,15 +56,20 @@ pub fn drain_status(state: &State, host: &str) -> Option<DrainStatus> {
     });
     remaining.extend(others.map(|(migration, detail)| {
         let (state, message) = progress_of(state, migration);
-        DrainItem { resource: detail.progress.subject.clone(), state, message }
+        DrainItem { resource: detail.progress.subject.clone(), state, message: ids.text(message) }
     }));
     remaining.extend(state.services_held_by(host).map(|service| {
         let (state, message) = match state.can_hand_over(service) {
-            true if service.service_hosts().len() == 1 => (DrainItemState::Waiting, "moves to another host"),
-            true => (DrainItemState::Waiting, "moves to its standby"),
-            false => (DrainItemState::Blocked, "no other host can receive its traffic"),
+            true if service.service_hosts().len() == 1 => {
+                (DrainItemState::Waiting, message!("nat.drain-moves", "moves to another host"))
+            }
+            true => (DrainItemState::Waiting, message!("balancer.drain-moves", "moves to its standby")),
+            false => (
+                DrainItemState::Blocked,
+                message!("balancer.drain-blocked", "no other host can receive its traffic"),
+            ),
         };
-        DrainItem { resource: service.urn.to_string(), state, message: message.to_owned() }
+        DrainItem { resource: service.urn.to_string(), state, message: ids.text(message) }
     }));
     Some(DrainStatus {
         since: drain.since,
@@ -71,18 +89,22 @@ fn is_stuck(state: &State, migration: &Object) -> bool {
     overdue(state, migration).is_some() && state.migration_step(migration).is_none()
 }
 
-fn progress_of(state: &State, migration: &Object) -> (DrainItemState, String) {
+fn progress_of(state: &State, migration: &Object) -> (DrainItemState, Message) {
     let name = migration.urn.name();
     let queued = migration.migration().filter(|detail| detail.progress.phase == MigrationPhase::Queued);
     match queued.and_then(|detail| state.transfer_blocker(detail)) {
         _ if is_stuck(state, migration) => (
             DrainItemState::Blocked,
-            format!("its migration is overdue; for the cause: rempart migration explain {name}"),
+            message!(
+                "drain.migration-overdue",
+                "its migration is overdue; for the cause: rempart migration explain {name}"
+            ),
         ),
-        Some(blocker) => {
-            (DrainItemState::Waiting, format!("migration {name} waits for {}", blocker.describe(state)))
-        }
-        None => (DrainItemState::Migrating, format!("migration {name}")),
+        Some(blocker) => (
+            DrainItemState::Waiting,
+            message!("drain.migration-waits", "migration {name} waits for {}", blocker.describe(state)),
+        ),
+        None => (DrainItemState::Migrating, format!("migration {name}").into()),
     }
 }
 

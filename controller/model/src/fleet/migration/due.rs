@@ -143,11 +143,11 @@ fn next_of_drain(state: &State, host: &Object, now: Timestamp) -> Option<DueMigr
         DrainAction::Migrate { spec, target, fallback_reason }
             if has_slot && may_retry(state, subject, now) =>
         {
-            Some(DueMigration::for_drain(subject, spec, target, fallback_reason))
+            Some(DueMigration::for_drain(subject, spec, target, fallback_reason.map(String::from)))
         }
         DrainAction::ShutDown(why) if drain::may_shut_down(state, subject, now) => {
             let is_storable = state.core().version >= ClusterVersion::WITH_SAFE_DRAINS;
-            Some(DueMigration::ShutDown(subject.uid, is_storable.then_some(why)))
+            Some(DueMigration::ShutDown(subject.uid, is_storable.then(|| why.into())))
         }
         _ => None,
     })

@@ -38,7 +38,7 @@ pub(crate) fn explain(state: &State, detail: &MigrationDetail) -> Option<Explana
                 "Waiting for {}.",
                 state.transfer_blocker(detail).map_or_else(
                     || message!("migration.queued-for-leader", "the leader"),
-                    |blocker| blocker.describe(state).into()
+                    |blocker| blocker.describe(state)
                 )
             ),
         ),

@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::fmt::Display;
 
 use rempart_api::fleet::VolumePool;
 use rempart_api::migration::{LOCAL_DISK, MigrationCause, MigrationSpec};
@@ -12,9 +11,10 @@ use uuid::Uuid;
 use super::obstacle::{MemberCondition, MoveObstacle};
 use crate::core::capacity::requirements::Connectivity;
 use crate::core::conflicts::{Activity, Conflict, Decision, Operation};
+use crate::core::message::Message;
 use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, HostDetail, Object};
-use crate::core::refusal::{FieldError, Refusal, list_names};
+use crate::core::refusal::{Refusal, list_names};
 use crate::core::state::State;
 use crate::fleet::placement;
 use crate::storage::volumes::space::SpaceRequest;
@@ -44,7 +44,7 @@ pub(crate) struct MigrationPlan<'a> {
 /// The reason why the resource cannot move, or why each host cannot take it.
 pub fn choose_target(state: &State, spec: &MigrationSpec) -> Result<String, Refusal> {
     let plan = MigrationPlan::new(state, spec, MigrationCause::Operator)?;
-    plan.choose().map_err(|why| cannot_move(plan.subject, why))
+    plan.choose().map_err(|why| cannot_move(plan.subject, &why.message()))
 }
 
 /// Returns the request for the next migration that an instance waits for.
@@ -58,7 +58,7 @@ pub(crate) fn awaited_change(instance: &Object) -> Option<(MigrationSpec, Migrat
     Some((MigrationSpec { resource: uid.to_string(), ..MigrationSpec::default() }, cause))
 }
 
-fn cannot_move(subject: &Object, why: impl Display) -> Refusal {
+fn cannot_move(subject: &Object, why: &Message) -> Refusal {
     Refusal::conflict(message!("migration.refused", "{} cannot be migrated: {why}", subject.urn))
         .with_code(ErrorCode::CannotMigrate, [subject.urn.clone()])
 }
@@ -77,9 +77,9 @@ impl<'a> MigrationPlan<'a> {
                 "migration.resource-unknown",
                 "names no instance or volume; list them with: rempart fleet instances"
             );
-            return Err(Refusal::invalid(vec![FieldError::new("/spec/resource", why)]));
+            return Err(Refusal::invalid_at("/spec/resource", why));
         };
-        Self::of(state, named, spec, cause).map_err(|why| cannot_move(named, why))
+        Self::of(state, named, spec, cause).map_err(|why| cannot_move(named, &why.message()))
     }
 
     /// Plans the move of `named`, or returns the reason why it cannot leave its host.
@@ -155,14 +155,14 @@ impl<'a> MigrationPlan<'a> {
             return self
                 .check_target(host)
                 .map(|()| host.clone())
-                .map_err(|why| MoveObstacle::RequiredHost(host.clone(), Box::new(why)));
+                .map_err(|why| MoveObstacle::RequiredHost(host.clone(), why.message()));
         }
-        let mut refusals: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut refusals: BTreeMap<Message, Vec<String>> = BTreeMap::new();
         let mut best: Option<(_, &str)> = None;
         for host in self.state.of_kind(Kind::Host).filter(|host| host.urn.name() != self.source) {
             let name = host.urn.name();
             match self.check_target(name) {
-                Err(why) => refusals.entry(why.to_string()).or_default().push(name.to_owned()),
+                Err(why) => refusals.entry(why.message()).or_default().push(name.to_owned()),
                 Ok(()) => {
                     let failures = failed.iter().filter(|target| **target == name).count();
                     let rank = (Reverse(failures), placement::rank_as_target(self.state, self.subject, host));
@@ -171,9 +171,10 @@ impl<'a> MigrationPlan<'a> {
             }
         }
         best.map(|(_, host)| host.to_owned()).ok_or_else(|| {
-            let reasons =
-                refusals.into_iter().map(|(why, hosts)| format!("{}: {why}", list_names(hosts.into_iter())));
-            match reasons.collect::<Vec<_>>().join("; ") {
+            let reasons = refusals
+                .into_iter()
+                .map(|(why, hosts)| message!("target.listed", "{}: {why}", list_names(hosts.into_iter())));
+            match Message::join(reasons, "; ") {
                 none if none.is_empty() => MoveObstacle::NoOtherHost,
                 reasons => MoveObstacle::NoSuitableHost(reasons),
             }
@@ -183,10 +184,13 @@ impl<'a> MigrationPlan<'a> {
     /// Checks a target that the leader proposed.
     pub(crate) fn verify(&self, host: &str) -> Result<(), Refusal> {
         if self.required_host.as_deref().is_some_and(|required| required != host) {
-            return Err(cannot_move(self.subject, "it has changed meanwhile; try again"));
+            return Err(cannot_move(
+                self.subject,
+                &message!("migration.changed", "it has changed meanwhile; try again"),
+            ));
         }
         self.check_target(host).map_err(|why| {
-            cannot_move(self.subject, MoveObstacle::RequiredHost(host.to_owned(), Box::new(why)))
+            cannot_move(self.subject, &MoveObstacle::RequiredHost(host.to_owned(), why.message()).message())
         })
     }
 
@@ -280,7 +284,7 @@ impl<'a> MigrationPlan<'a> {
             return Err(MoveObstacle::OtherAcceleration);
         }
         if let Some(missing) = self.state.missing_hardware(host, hardware) {
-            return Err(MoveObstacle::MissingHardware(missing.to_string()));
+            return Err(MoveObstacle::MissingHardware(missing));
         }
         // A guest's kernel chooses instructions and registers by vendor when it boots, and would crash after the handover.
         if let (Some(from), Some(to)) = (&source.traits.cpu_vendor, &target.traits.cpu_vendor)
@@ -291,8 +295,11 @@ impl<'a> MigrationPlan<'a> {
         }
         let needed = Connectivity::required(self.state, self.subject).min(Connectivity::of_host(source));
         if Connectivity::of_host(target) < needed {
-            let network =
-                if needed >= Connectivity::Outbound { "the external network" } else { "tenant networks" };
+            let network = if needed >= Connectivity::Outbound {
+                message!("target.external-network", "the external network")
+            } else {
+                message!("target.tenant-networks", "tenant networks")
+            };
             return Err(MoveObstacle::NoAccess(network));
         }
         let is_ipv4 =

@@ -4,42 +4,32 @@ use rempart_api::migration::MigrationSpec;
 
 use crate::core::explanation::{Explanation, FleetCauses};
 use crate::core::object::{Detail, Object};
-use crate::core::refusal::{FieldError, Refusal};
-use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, check_same, without};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
+use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, without};
 use crate::core::state::State;
 use crate::core::tx::Tx;
 
 impl SpecRules for MigrationSpec {
-    without!(links, secrets, zone, usage, status, explain, dependents);
+    without!(secrets, zone, usage, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if !(1..=512).contains(&self.resource.len()) {
-            faults.push(FieldError::new(
+            faults.add(
                 "/spec/resource",
                 message!(
                     "migration.resource-required",
                     "must be the full name or the UID of an instance or volume"
                 ),
-            ));
+            );
         }
         for (pointer, name) in [("/spec/host", &self.host), ("/spec/pool", &self.pool)] {
             let error = name.as_deref().and_then(|name| rempart_api::check_short_name(name).err());
             faults.extend(error.map(|error| FieldError::new(pointer, error.to_string())));
         }
         if self.bandwidth_mib.is_some_and(|limit| !(1..=1_000_000).contains(&limit)) {
-            faults.push(FieldError::new(
-                "/spec/bandwidthMiB",
-                message!("migration.bandwidth", "must be between 1 and 1000000"),
-            ));
+            faults
+                .add("/spec/bandwidthMiB", message!("migration.bandwidth", "must be between 1 and 1000000"));
         }
-    }
-
-    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
-        check_same(faults, "/spec/resource", &old.resource, &self.resource);
-        check_same(faults, "/spec/host", &old.host, &self.host);
-        check_same(faults, "/spec/pool", &old.pool, &self.pool);
-        check_same(faults, "/spec/cold", &old.cold, &self.cold);
-        check_same(faults, "/spec/bandwidthMiB", &old.bandwidth_mib, &self.bandwidth_mib);
     }
 
     fn new_detail(&self) -> Detail {

@@ -8,6 +8,7 @@ use rempart_api::migration::MigrationPhase;
 use uuid::Uuid;
 
 use crate::core::conflicts::{Activity, Decision, Operation};
+use crate::core::message::Message;
 use crate::core::object::instance::is_settled;
 use crate::core::object::{Detail, MigrationDetail, Object, OffCause, Preflight};
 use crate::core::state::State;
@@ -38,16 +39,21 @@ pub(crate) enum GuestOutage {
 
 impl TransferBlocker<'_> {
     /// Returns the words that follow "waiting for".
-    pub(crate) fn describe(self, state: &State) -> String {
+    pub(crate) fn describe(self, state: &State) -> Message {
         match self {
-            Self::BusyHost(host) => format!("other migrations of host {host}"),
+            Self::BusyHost(host) => message!("migration.queued-for-host", "other migrations of host {host}"),
             Self::Work(object) => match (state.held_volume(object), state.locked_volume(object)) {
-                (Some(volume), _) => format!("the guest to release the detached volume {volume}"),
+                (Some(volume), _) => message!(
+                    "migration.queued-for-release",
+                    "the guest to release the detached volume {volume}"
+                ),
                 (_, Some(volume)) if is_failing(object) => {
-                    format!("the tenant to unlock volume {}", volume.urn.name())
+                    message!("migration.queued-for-key", "the tenant to unlock volume {}", volume.urn.name())
                 }
-                _ if object.work().is_some() => format!("a change to {}", object.urn),
-                _ => object.urn.to_string(),
+                _ if object.work().is_some() => {
+                    message!("migration.queued-for-change", "a change to {}", object.urn)
+                }
+                _ => object.urn.to_string().into(),
             },
         }
     }
@@ -169,7 +175,7 @@ impl State {
             (_, Some(Preflight::Requested)) => {
                 format!("host {} to reach host {}", progress.source, progress.target)
             }
-            _ => self.transfer_blocker(detail)?.describe(self),
+            _ => self.transfer_blocker(detail)?.describe(self).into(),
         };
         Some(format!("it timed out waiting for {awaited}"))
     }

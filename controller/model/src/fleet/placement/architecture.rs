@@ -6,7 +6,7 @@ use rempart_api::{Kind, Urn};
 
 use crate::core::command::PutCommand;
 use crate::core::object::Object;
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::State;
 
@@ -60,7 +60,7 @@ pub fn check_architecture(state: &State, put: &PutCommand) -> Result<(), Refusal
                 new.sku_ref.resource,
                 size.name()
             );
-            Err(Refusal::invalid(vec![FieldError::new("/spec/bootVolume/deviceRef", why)]))
+            Err(Refusal::invalid_at("/spec/bootVolume/deviceRef", why))
         }
         _ => Ok(()),
     }

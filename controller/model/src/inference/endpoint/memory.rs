@@ -11,7 +11,7 @@ use rempart_api::{Kind, Urn};
 
 use crate::core::message::Message;
 use crate::core::object::{Object, StoredModel};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::{SHARED_TENANT, State};
 
@@ -184,7 +184,7 @@ impl State {
                 sku.name()
             ),
         };
-        Err(Refusal::invalid(vec![FieldError::new("/spec/skuRef", why)]))
+        Err(Refusal::invalid_at("/spec/skuRef", why))
     }
 
     fn endpoint_demand(&self, endpoint: &Object) -> Option<MemoryDemand> {

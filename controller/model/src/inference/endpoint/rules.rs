@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rempart_api::Kind;
 use rempart_api::inference::{ApiKey, ModelEndpointSpec};
 
 use crate::core::object::{Detail, Object};
 use crate::core::ownership::Part;
-use crate::core::refusal::FieldError;
+use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::{
-    Admission, Admitted, Link, LinkStrength, Spec, SpecRules, StatusFields, check_count, check_digest,
-    check_range, check_same, check_text, check_zone, without,
+    Admission, Admitted, Spec, SpecRules, StatusFields, check_count, check_digest, check_range, check_text,
+    check_zone, without,
 };
 use crate::core::state::State;
 use crate::core::tx::Tx;
@@ -26,10 +25,10 @@ impl SpecRules for ModelEndpointSpec {
         check_zone(state, faults, "/spec/zone", &self.zone);
         // A bare name would become ambiguous when another network gets a subnet of that name.
         if !self.subnet_ref.resource.contains("networks/") {
-            faults.push(FieldError::new(
+            faults.add(
                 "/spec/subnetRef",
                 message!("endpoint.subnet-form", "must have the form networks/NETWORK/subnets/NAME"),
-            ));
+            );
         }
         for (pointer, value, low, high) in [
             ("/spec/contextTokens", self.context_tokens, 256, 1 << 20),
@@ -43,20 +42,6 @@ impl SpecRules for ModelEndpointSpec {
         check_tls(faults, self);
     }
 
-    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
-        check_same(faults, "/spec/zone", &old.zone, &self.zone);
-    }
-
-    fn links(&self) -> Vec<Link<'_>> {
-        vec![
-            Link::new("/spec/modelRef", &self.model_ref, Kind::Model, LinkStrength::Strong),
-            Link::new("/spec/skuRef", &self.sku_ref, Kind::InstanceSku, LinkStrength::AtPut),
-            Link::new("/spec/imageRef", &self.image_ref, Kind::Image, LinkStrength::Copied),
-            Link::new("/spec/storageSkuRef", &self.storage_sku_ref, Kind::StorageSku, LinkStrength::AtPut),
-            Link::new("/spec/subnetRef", &self.subnet_ref, Kind::Subnet, LinkStrength::Strong).fixed(),
-        ]
-    }
-
     fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
         self.private_key.iter_mut().map(|key| ("privateKey", &mut key.0)).collect()
     }
@@ -66,7 +51,7 @@ impl SpecRules for ModelEndpointSpec {
     }
 
     fn redacted(&self) -> Option<Spec> {
-        let mut shown = self.clone();
+        let mut shown = self.private_key.is_some().then(|| self.clone())?;
         shown.private_key.take().map(|_| shown.into())
     }
 
@@ -95,26 +80,23 @@ fn check_keys(faults: &mut Vec<FieldError>, keys: &[ApiKey]) {
             (format!("/spec/apiKeys/{position}/name"), format!("/spec/apiKeys/{position}/sha256"));
         check_text(faults, &*name, &key.name, 64);
         if key.name.chars().any(char::is_control) {
-            faults.push(FieldError::new(
-                name,
-                message!("endpoint.control-characters", "must not contain control characters"),
-            ));
+            faults.add(name, message!("endpoint.control-characters", "must not contain control characters"));
         } else if !names.insert(&key.name) {
-            faults.push(FieldError::new(
+            faults.add(
                 name,
                 message!(
                     "endpoint.key-name-taken",
                     "is the name of another key; choose a new name, or revoke that key"
                 ),
-            ));
+            );
         }
         check_digest(faults, &digest, &key.sha256);
         // Otherwise a key would still work after the revocation of one of its names.
         if !digests.insert(&key.sha256) {
-            faults.push(FieldError::new(
+            faults.add(
                 digest,
                 message!("endpoint.key-duplicated", "is listed under another name; generate a new key"),
-            ));
+            );
         }
     }
 }
@@ -127,14 +109,14 @@ fn check_tls(faults: &mut Vec<FieldError>, spec: &ModelEndpointSpec) {
                 "endpoint.domains-need-public",
                 "is required with domains, which the certificate authority must reach; remove the automatic certificate too (--no-certificate)"
             );
-            faults.push(FieldError::new("/spec/publicIp", why));
+            faults.add("/spec/publicIp", why);
         }
     } else if spec.certificate.is_none() && spec.public_ip == Some(true) {
         let why = message!(
             "endpoint.public-needs-certificate",
             "is required with a public address, on which the endpoint serves only HTTPS; upload one, or give a domain for an automatic one"
         );
-        return faults.push(FieldError::new("/spec/certificate", why));
+        return faults.add("/spec/certificate", why);
     }
     check_upload(faults, spec.certificate.as_deref(), spec.private_key.as_ref());
 }

@@ -38,14 +38,15 @@ impl State {
     /// Returns the commands that give every front its best hosts, and take them from the others. A change can lead to
     /// another, because a host becomes the holder by way of being the standby.
     pub fn front_changes(&self, now: Timestamp) -> Vec<NetworkCommand> {
-        let balancers = || self.of_kind(Kind::LoadBalancer).filter_map(|object| self.balancer(object));
+        let balancers = Vec::from_iter(self.of_kind(Kind::LoadBalancer).filter_map(|one| self.balancer(one)));
         let mut load: BTreeMap<String, usize> = BTreeMap::new();
         let mut has_routed_blocks = None;
-        balancers()
+        balancers
+            .iter()
             .flat_map(|balancer| balancer.object.service_hosts())
             .for_each(|host| *load.entry(host.clone()).or_default() += 1);
         let mut changes = Vec::new();
-        for balancer in balancers() {
+        for balancer in balancers {
             let has_routed_blocks = *has_routed_blocks.get_or_insert_with(|| self.has_routed_blocks());
             let (old, new) = (
                 balancer.object.service_hosts(),

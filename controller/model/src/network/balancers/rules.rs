@@ -4,6 +4,7 @@ mod frontends;
 
 use std::collections::BTreeSet;
 
+use rempart_api::fields::FieldRules as _;
 use rempart_api::load_balancer::{Frontend, LoadBalancerSpec};
 use rempart_api::{ErrorCode, Kind, Urn};
 
@@ -11,7 +12,7 @@ use super::backends::{all_backends, backends};
 use super::members::MAX_TOTAL_MEMBERS;
 use crate::core::explanation::Explanation;
 use crate::core::object::{Detail, Object};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{
     Admission, Admitted, Link, LinkStrength, Spec, SpecRules, StatusFields, check_count, without,
 };
@@ -19,7 +20,7 @@ use crate::core::state::State;
 use crate::core::tx::{ObjectChange, Tx};
 use crate::network::desired::network_of;
 
-const MAX_FRONTENDS: usize = 50;
+pub(super) const MAX_FRONTENDS: usize = 50;
 /// The limit for all balancers of a network, in which a route counts as a port. It bounds the rules and the health checks on each of its hosts.
 const MAX_FRONTENDS_PER_NETWORK: usize = 200;
 /// The limits for a tenant, whatever its quota. They bound the processes that it can start on a host, and that host's desired state.
@@ -38,7 +39,7 @@ impl SpecRules for LoadBalancerSpec {
                 "balancer.too-many-members",
                 "must have at most {MAX_TOTAL_MEMBERS} members in all; got {members}"
             );
-            faults.push(FieldError::new("/spec/frontends", why));
+            faults.add("/spec/frontends", why);
         }
         for (position, frontend) in self.frontends.iter().enumerate().take(MAX_FRONTENDS) {
             let pointer = format!("/spec/frontends/{position}");
@@ -50,7 +51,7 @@ impl SpecRules for LoadBalancerSpec {
                     "port {} already has a frontend for this protocol",
                     frontend.port
                 );
-                faults.push(FieldError::new(format!("{pointer}/port"), why));
+                faults.add(format!("{pointer}/port"), why);
             }
             let own = all_backends(self).filter(|backend| backend.position.0 == position);
             own.take(frontends::MAX_ROUTES + 1).for_each(|backend| frontends::check_backend(faults, backend));
@@ -59,18 +60,15 @@ impl SpecRules for LoadBalancerSpec {
     }
 
     fn links(&self) -> Vec<Link<'_>> {
-        let mut links = vec![
-            Link::new("/spec/nicRef", &self.nic_ref, Kind::Nic, LinkStrength::Strong).exclusive().fixed(),
-        ];
-        let group =
-            |group| Link::new("/spec/securityGroupRef", group, Kind::SecurityGroup, LinkStrength::Strong);
-        links.extend(self.security_group_ref.as_ref().map(group));
+        let mut links = self.declared_links();
         for backend in all_backends(self) {
             let (at, target) = (backend.pointer(), backend.target);
             let certificates = backend.frontend.certificate_refs().iter().filter(|_| backend.route.is_none());
             links.extend(certificates.enumerate().map(|(position, certificate)| {
                 let pointer = format!("{at}/http/certificateRefs/{position}");
-                Link::new(pointer, certificate, Kind::Certificate, LinkStrength::Strong)
+                // Several ports may share a certificate.
+                let link = Link::new(pointer, certificate, Kind::Certificate, LinkStrength::Strong);
+                Link { repeatable: true, ..link }
             }));
             // A member may be deleted while it is listed, so that an instance can be replaced.
             links.extend(target.members.iter().flatten().enumerate().map(|(position, member)| {
@@ -113,13 +111,13 @@ impl Tx {
                 && self.state.target(balancer, link).is_ok_and(|urn| urn.parent() != balancer.urn.parent())
         };
         if let Some(link) = balancer.spec.links().into_iter().find(is_foreign) {
-            return Err(Refusal::invalid(vec![FieldError::new(
+            return Err(Refusal::invalid_at(
                 link.pointer,
                 message!(
                     "balancer.foreign-certificate",
                     "must be a certificate of the load balancer's workspace"
                 ),
-            )]));
+            ));
         }
         self.retain_certificates(balancer)?;
         self.check_proxy_count(balancer)?;
@@ -200,7 +198,7 @@ impl Tx {
             Some(FieldError::new(link.pointer, why))
         };
         let faults: Vec<FieldError> = members.filter_map(fault).collect();
-        if faults.is_empty() { Ok(()) } else { Err(Refusal::invalid(faults)) }
+        faults.into_result()
     }
 
     /// Refuses to give the NIC of a balancer public IPs that work on different hosts, because one front receives them all.

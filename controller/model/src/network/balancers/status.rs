@@ -169,13 +169,13 @@ fn explain_front(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> 
             ),
             message!(
                 "balancer.public-no-host-fix",
-                " It needs a ready host with a current agent, and with provider-interface or routed-blocks for all its addresses."
+                "It needs a ready host with a current agent, and with provider-interface or routed-blocks for all its addresses."
             ),
         )
     } else {
         return None;
     };
-    Some(Explanation::new("PublicIpUnreachable", &message, message!(_, "{message}{advice}")))
+    Some(Explanation::new("PublicIpUnreachable", &message, message.followed_by(advice)))
 }
 
 /// Explains a member that drops the connections of the proxy. It still counts as healthy, because checks bypass security groups.

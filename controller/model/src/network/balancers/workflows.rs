@@ -12,6 +12,8 @@ use rempart_api::workflow::{ConfigureBalancer, Delete};
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use serde_json::json;
 
+use super::members::MAX_MEMBERS;
+use super::rules::MAX_FRONTENDS;
 use crate::core::object::{Detail, Object};
 use crate::core::planner::lookup::{absolute, invalid, named, workspace_of};
 use crate::core::planner::{Plan, Planner};
@@ -25,11 +27,11 @@ use frontends::{edit_ports, edit_proxy};
 impl Plan<Box<ConfigureBalancer>, LoadBalancerSpec> for Planner<'_> {
     fn plan(&mut self, urn: &Urn, request: &Box<ConfigureBalancer>) -> Result<(), Refusal> {
         for (pointer, count, max) in [
-            ("/addPorts", request.add_ports.len(), 50),
-            ("/removePorts", request.remove_ports.len(), 50),
+            ("/addPorts", request.add_ports.len(), MAX_FRONTENDS),
+            ("/removePorts", request.remove_ports.len(), MAX_FRONTENDS),
             ("/removeRoutes", request.remove_routes.len(), 50),
-            ("/addMembers", request.add_members.len(), 1000),
-            ("/removeMembers", request.remove_members.len(), 1000),
+            ("/addMembers", request.add_members.len(), MAX_MEMBERS),
+            ("/removeMembers", request.remove_members.len(), MAX_MEMBERS),
             ("/certificates", request.certificates.as_ref().map_or(0, Vec::len), 20),
         ] {
             if count > max {

@@ -8,7 +8,7 @@ use super::name_set;
 use crate::core::explanation::Explanation;
 use crate::core::message::Message;
 use crate::core::object::{Detail, Object};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::secret::check_stored;
 use crate::core::spec::{
     Admission, Admitted, Spec, SpecRules, StatusFields, check_count, check_text, without,
@@ -28,7 +28,7 @@ const CONTAINS_KEY: Message = message!(
 );
 
 impl SpecRules for CertificateSpec {
-    without!(links, zone, usage);
+    without!(zone, usage);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_upload(faults, self.certificate.as_deref(), self.private_key.as_ref());
@@ -38,7 +38,7 @@ impl SpecRules for CertificateSpec {
                 "certificate.domains-with-upload",
                 "cannot be combined with an upload; use separate certificates"
             );
-            faults.push(FieldError::new("/spec/domains", why));
+            faults.add("/spec/domains", why);
         }
         check_domains(faults, domains);
     }
@@ -50,14 +50,14 @@ impl SpecRules for CertificateSpec {
                 "certificate.stays-automatic",
                 "is required, because this certificate is automatic; upload yours under another name"
             );
-            faults.push(FieldError::new("/spec/domains", why));
+            faults.add("/spec/domains", why);
         }
         if old.certificate.is_some() && self.certificate.is_none() {
             let why = message!(
                 "certificate.stays-uploaded",
                 "is required, because this certificate was uploaded; request an automatic one under another name"
             );
-            faults.push(FieldError::new("/spec/certificate", why));
+            faults.add("/spec/certificate", why);
         }
     }
 
@@ -66,7 +66,7 @@ impl SpecRules for CertificateSpec {
     }
 
     fn redacted(&self) -> Option<Spec> {
-        let mut shown = self.clone();
+        let mut shown = self.private_key.is_some().then(|| self.clone())?;
         shown.private_key.take().map(|_| shown.into())
     }
 
@@ -133,7 +133,7 @@ pub(crate) fn check_upload(faults: &mut Vec<FieldError>, chain: Option<&str>, ke
         None if key.is_some() => message!("endpoint.key-needs-certificate", "is required with a private key"),
         None => return,
     };
-    faults.push(FieldError::new("/spec/certificate", why));
+    faults.add("/spec/certificate", why);
 }
 
 /// Accepts a fully qualified host name in any case, with or without a final dot.

@@ -7,11 +7,9 @@ use rempart_api::nat_gateway::NatGatewaySpec;
 use rempart_api::{Kind, Reference, Urn};
 
 use crate::core::explanation::Explanation;
-use crate::core::object::{Detail, Object};
+use crate::core::object::Object;
 use crate::core::refusal::{FieldError, Refusal};
-use crate::core::spec::{
-    Admission, Admitted, IMMUTABLE, Link, LinkStrength, SpecRules, StatusFields, check_zone, without,
-};
+use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, check_zone, without};
 use crate::core::state::State;
 use crate::core::tx::{ObjectChange, Tx};
 
@@ -20,24 +18,6 @@ impl SpecRules for NatGatewaySpec {
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_zone(state, faults, "/spec/zone", &self.zone);
-    }
-
-    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
-        if old.zone != self.zone {
-            faults.push(FieldError::new("/spec/zone", IMMUTABLE));
-        }
-    }
-
-    fn links(&self) -> Vec<Link<'_>> {
-        let mut links = vec![
-            Link::new("/spec/nicRef", &self.nic_ref, Kind::Nic, LinkStrength::Strong).exclusive().fixed(),
-            Link::new("/spec/publicIpRef", &self.public_ip_ref, Kind::PublicIp, LinkStrength::Strong)
-                .exclusive(),
-        ];
-        let group =
-            |group| Link::new("/spec/securityGroupRef", group, Kind::SecurityGroup, LinkStrength::Strong);
-        links.extend(self.security_group_ref.as_ref().map(group));
-        links
     }
 
     fn zone(&self) -> Option<&str> {
@@ -117,5 +97,5 @@ fn check_nic(state: &State, gateway: &Object) -> Result<(), Refusal> {
         }
         _ => return Ok(()),
     };
-    Err(Refusal::invalid(vec![FieldError::new("/spec/nicRef", why)]))
+    Err(Refusal::invalid_at("/spec/nicRef", why))
 }

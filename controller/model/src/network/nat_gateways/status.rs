@@ -12,7 +12,6 @@ use crate::core::object::Object;
 use crate::core::state::State;
 use crate::network::desired::collection_in;
 use crate::network::routes::routers::{NextHop, Routers};
-use crate::network::routes::routes_of;
 
 impl State {
     /// Returns whether a NAT gateway has a host that is reporting.
@@ -24,12 +23,7 @@ impl State {
     pub(crate) fn subnets_behind(&self, gateway: &NatGateway<'_>) -> Vec<&Urn> {
         let routers = Routers::of(self, &gateway.network, &[]);
         let is_own = |hop: &NextHop<'_>| matches!(hop, NextHop::NatGateway(other) if other.object.uid == gateway.object.uid);
-        let leads_here = |table: &&Object| {
-            routes_of(table)
-                .iter()
-                .filter_map(|route| routers.resolve(&table.urn, route))
-                .any(|(_, hop)| is_own(&hop))
-        };
+        let leads_here = |table: &&Object| routers.hops(table).any(|(_, hop)| is_own(&hop));
         let tables: BTreeSet<&Urn> = self
             .tables_with_custom_routes(&gateway.network)
             .filter(leads_here)
@@ -60,7 +54,7 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
             ),
             message!(
                 "nat.no-host-fix",
-                " It needs a ready host with a current agent, and with provider-interface or routed-blocks for its address."
+                "It needs a ready host with a current agent, and with provider-interface or routed-blocks for its address."
             ),
         ),
         Some(host) if !state.is_gateway_up(object) => (
@@ -69,7 +63,7 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
                 "nat.host-unreachable",
                 "The host of the NAT gateway is not reporting, and no other can take over yet. Contact your operator if this persists."
             ),
-            message!("nat.host", " It is on {host}."),
+            message!("nat.host", "It is on {host}."),
         ),
         Some(_) if state.subnets_behind(&gateway).is_empty() => (
             "NoRoutes",
@@ -89,5 +83,5 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
         ),
         Some(_) => return None,
     };
-    Some(Explanation::new(reason, &message, message!(_, "{message}{advice}")))
+    Some(Explanation::new(reason, &message, message.followed_by(advice)))
 }

@@ -78,7 +78,7 @@ impl Tx {
 }
 
 fn changed(mut policy: NetworkPolicy, change: &NetworkPolicyChange) -> Result<NetworkPolicy, Refusal> {
-    let refuse = |pointer: &str, why: &str| Err(Refusal::invalid(vec![FieldError::new(pointer, why)]));
+    let refuse = |pointer: &str, why: &str| Err(Refusal::invalid_at(pointer, why));
     policy.host_uplink = change.host_uplink.unwrap_or(policy.host_uplink);
     policy.close_servers = change.close_servers.unwrap_or(policy.close_servers || policy.host_uplink);
     policy.block_smtp = change.block_smtp.unwrap_or(policy.block_smtp);

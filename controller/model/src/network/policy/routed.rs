@@ -40,7 +40,7 @@ impl State {
 
     /// Returns whether packets for a public address can reach a guest on `host`.
     pub(crate) fn serves_address(&self, host: &str, address: IpAddr) -> bool {
-        if self.network_settings(host).is_some_and(|host| host.outside) {
+        if self.has_provider_interface(host) {
             return !self.is_routed(address);
         }
         self.network_policy().host_uplink && self.is_routed_to(host, address)

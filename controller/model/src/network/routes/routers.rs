@@ -67,10 +67,14 @@ impl<'a> Routers<'a> {
         }
     }
 
-    /// Returns the destinations of a subnet's routes with their next hops.
+    /// Returns the destinations of a route table with their next hops.
+    pub(in crate::network) fn hops(&self, table: &Object) -> impl Iterator<Item = (CidrBlock, NextHop<'_>)> {
+        routes_of(table).iter().filter_map(|route| self.resolve(&table.urn, route))
+    }
+
+    /// Like [`Self::hops`], for the table of a subnet.
     pub(in crate::network) fn routes_of(&self, subnet: &Object) -> Vec<(CidrBlock, NextHop<'_>)> {
-        let Some(table) = self.state.linked(subnet, Kind::RouteTable).next() else { return Vec::new() };
-        routes_of(table).iter().filter_map(|route| self.resolve(&table.urn, route)).collect()
+        self.state.linked(subnet, Kind::RouteTable).flat_map(|table| self.hops(table)).collect()
     }
 
     /// Returns the route that a packet from the NIC `sender` to `to` takes; `None` if it has none, or needs none. A router ignores the routes to

@@ -11,7 +11,7 @@ use crate::core::agents::AgentFeature;
 use crate::core::cidr_block::{number_of, parse_address};
 use crate::core::message::Message;
 use crate::core::object::{Detail, Object, ProxyState};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::Refusal;
 use crate::core::state::State;
 use crate::network::balancers::backends::{Backend, backends};
 use crate::network::balancers::desired::protocol_numbers;
@@ -25,8 +25,7 @@ use crate::network::routes::routers::{NextHop, Routers};
 /// # Errors
 /// `object` is no load balancer, or the source is no address.
 pub fn trace_to_balancer(state: &State, object: &Object, connection: &Connection) -> Result<Trace, Refusal> {
-    let source =
-        parse_address(&connection.to).map_err(|why| Refusal::invalid(vec![FieldError::new("/to", why)]))?;
+    let source = parse_address(&connection.to).map_err(|why| Refusal::invalid_at("/to", why))?;
     let (balancer, nic) = state
         .balancer(object)
         .zip(state.balancer_nic(object))

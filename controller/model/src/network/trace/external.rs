@@ -56,7 +56,7 @@ impl Tracer<'_> {
 
     /// Checks that `host` can exchange packets with an external `peer`.
     pub(super) fn check_uplink(&mut self, host: &str, peer: IpAddr) -> TraceResult {
-        if self.state.network_settings(host).is_some_and(|host| host.outside) {
+        if self.state.has_provider_interface(host) {
             return Ok(());
         }
         let uplink = self.state.host_detail(host).map(|host| &host.uplink);

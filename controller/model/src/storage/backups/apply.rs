@@ -332,7 +332,7 @@ impl Tx {
                 disk.size_gb,
                 new.size_gb
             );
-            return Err(Refusal::invalid(vec![FieldError::new("/spec/sizeGB", why)]));
+            return Err(Refusal::invalid_at("/spec/sizeGB", why));
         }
         if let Detail::Volume(detail) = &mut object.detail {
             detail.boot = disk.boot;

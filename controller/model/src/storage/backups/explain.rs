@@ -12,7 +12,7 @@ use crate::core::refusal::list_names;
 use crate::core::state::State;
 
 const LEAVE_FILES: Message =
-    message!("backup.keep-files", " To leave the backup's files in place, delete the backup bucket.");
+    message!("backup.keep-files", "To leave the backup's files in place, delete the backup bucket.");
 
 pub(crate) fn explain(state: &State, object: &Object, backup: &BackupDetail) -> Option<Explanation> {
     let task = backup_task(state, object);

@@ -1,13 +1,14 @@
 //! Rules for backups and their destinations: operators' targets and tenants' buckets.
 
 use rempart_api::backup::{BackedUpVolume, BackupBucketSpec, BackupSpec, BackupTargetSpec, ScheduleSpec};
+use rempart_api::fields::FieldRules as _;
 use rempart_api::tenancy::Countable;
 use rempart_api::{Kind, Reference, Urn};
 
 use super::{Outlook, explain};
 use crate::core::explanation::{Explanation, FleetCauses};
 use crate::core::object::{Detail, Object};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{
     Admission, Admitted, Link, LinkStrength, Spec, SpecRules, StatusFields, check_count, check_range,
     check_same, check_text, secret, without,
@@ -15,10 +16,9 @@ use crate::core::spec::{
 use crate::core::state::State;
 use crate::core::state::usage::UsageSums;
 use crate::core::tx::{ObjectChange, Tx};
-use crate::storage::snapshots::rules::links_to_source;
 
 impl SpecRules for BackupTargetSpec {
-    without!(links, redacted, zone, usage, status, dependents);
+    without!(redacted, zone, usage, status, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_text(faults, "/spec/place", &self.place, 255);
@@ -28,20 +28,20 @@ impl SpecRules for BackupTargetSpec {
                 "backup.invalid-location",
                 "must be s3://BUCKET/PREFIX, or the absolute path of a directory that is mounted on every host"
             );
-            faults.push(FieldError::new("/spec/place", why));
+            faults.add("/spec/place", why);
         }
         if self.place.strip_prefix("s3://").is_some_and(|rest| !has_valid_bucket(rest)) {
             let why = message!(
                 "backup.invalid-bucket-name",
                 "must be s3://BUCKET/PREFIX, with a bucket name of 3 to 63 lower-case letters, digits, hyphens and dots"
             );
-            faults.push(FieldError::new("/spec/place", why));
+            faults.add("/spec/place", why);
         }
         if self.place.split('/').any(|part| part == "..") || self.place.chars().any(char::is_control) {
-            faults.push(FieldError::new(
+            faults.add(
                 "/spec/place",
                 message!("backup.invalid-path", "must not contain .. or control characters"),
-            ));
+            );
         }
         for (pointer, text) in [("/spec/region", &self.region), ("/spec/accessKeyId", &self.access_key_id)] {
             if let Some(text) = text {
@@ -51,10 +51,10 @@ impl SpecRules for BackupTargetSpec {
         if let Some(endpoint) = &self.endpoint {
             check_text(faults, "/spec/endpoint", endpoint, 255);
             if !endpoint.starts_with("https://") && !endpoint.starts_with("http://") {
-                faults.push(FieldError::new(
+                faults.add(
                     "/spec/endpoint",
                     message!("backup.invalid-endpoint", "must start with https:// or http://"),
-                ));
+                );
             }
         }
         if let Some(text) = &self.secret_access_key {
@@ -69,18 +69,14 @@ impl SpecRules for BackupTargetSpec {
             ("/spec/secretAccessKey", self.secret_access_key.is_some()),
         ] {
             match (is_bucket, is_set) {
-                (true, false) => faults.push(FieldError::new(pointer, &missing)),
-                (false, true) => faults.push(FieldError::new(
+                (true, false) => faults.add(pointer, &missing),
+                (false, true) => faults.add(
                     pointer,
                     message!("backup.bucket-only", "applies only to a bucket, not to a directory"),
-                )),
+                ),
                 _ => {}
             }
         }
-    }
-
-    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
-        check_same(faults, "/spec/place", &old.place, &self.place);
     }
 
     fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
@@ -108,23 +104,17 @@ fn has_valid_bucket(location: &str) -> bool {
 
 /// The address that the endpoint resolves to is checked by hosts, at each connection.
 impl SpecRules for BackupBucketSpec {
-    without!(links, zone, usage, status, dependents);
+    without!(zone, usage, status, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         if !self.place.starts_with("s3://") {
-            return faults.push(FieldError::new(
-                "/spec/place",
-                message!("backup.invalid-bucket-url", "must be s3://BUCKET/PREFIX"),
-            ));
+            return faults
+                .add("/spec/place", message!("backup.invalid-bucket-url", "must be s3://BUCKET/PREFIX"));
         }
         let mut target = self.target();
         // The secret may be omitted to keep the stored one.
         target.secret_access_key.get_or_insert_default();
         target.check(state, faults);
-    }
-
-    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
-        check_same(faults, "/spec/place", &old.place, &self.place);
     }
 
     fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
@@ -133,7 +123,7 @@ impl SpecRules for BackupBucketSpec {
 
     fn redacted(&self) -> Option<Spec> {
         // Read access to a workspace must not give write access to its bucket.
-        let mut shown = self.clone();
+        let mut shown = self.secret_access_key.is_some().then(|| self.clone())?;
         shown.secret_access_key.take().map(|_| shown.into())
     }
 
@@ -158,15 +148,11 @@ impl SpecRules for BackupBucketSpec {
 
 fn check_one_destination(faults: &mut Vec<FieldError>, target: Option<&String>, bucket: Option<&Reference>) {
     if target.is_some() && bucket.is_some() {
-        faults.push(FieldError::new(
+        faults.add(
             "/spec",
             message!("backup.target-and-bucket", "must specify either a target or a bucket, not both"),
-        ));
+        );
     }
-}
-
-fn link_to_bucket(bucket: &Reference) -> Link<'_> {
-    Link::new("/spec/bucketRef", bucket, Kind::BackupBucket, LinkStrength::AtPut)
 }
 
 impl SpecRules for BackupSpec {
@@ -178,15 +164,8 @@ impl SpecRules for BackupSpec {
     }
 
     fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
-        check_same(faults, "/spec/target", &old.target, &self.target);
-        check_same(faults, "/spec/schedule", &old.schedule, &self.schedule);
+        // Stored refusals name this field last.
         check_same(faults, "/spec/quiesce", &old.quiesce, &self.quiesce);
-    }
-
-    fn links(&self) -> Vec<Link<'_>> {
-        let mut links = links_to_source(self.block_storage_ref.as_ref(), self.instance_ref.as_ref());
-        links.extend(self.bucket_ref.as_ref().map(|bucket| link_to_bucket(bucket).fixed()));
-        links
     }
 
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
@@ -240,10 +219,10 @@ impl SpecRules for BackupSpec {
 fn check_calendar(spec: &ScheduleSpec, faults: &mut Vec<FieldError>) {
     if spec.at.is_some() {
         if spec.minute_of_day().is_none() {
-            faults.push(FieldError::new(
+            faults.add(
                 "/spec/at",
                 message!("schedule.time-of-day", "must be a time of day from 00:00 to 23:59, such as 02:30"),
-            ));
+            );
         }
         let hours = spec.every_hours;
         if !hours.is_multiple_of(24) && !24_u32.is_multiple_of(hours) {
@@ -251,16 +230,16 @@ fn check_calendar(spec: &ScheduleSpec, faults: &mut Vec<FieldError>) {
                 "schedule.interval-with-time",
                 "must be 1, 2, 3, 4, 6, 8, 12 or a multiple of 24 when a time of day is set; got {hours}"
             );
-            faults.push(FieldError::new("/spec/everyHours", why));
+            faults.add("/spec/everyHours", why);
         }
     }
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"/_+-".contains(&byte);
     let is_name = |zone: &str| (1..=64).contains(&zone.len()) && zone.bytes().all(is_allowed);
     if !spec.time_zone.as_deref().is_none_or(is_name) {
-        faults.push(FieldError::new(
+        faults.add(
             "/spec/timeZone",
             message!("schedule.time-zone-name", "must be an IANA time zone name, such as Europe/Paris"),
-        ));
+        );
     }
     for (pointer, count) in [
         ("/spec/keepDaily", spec.keep_daily),
@@ -281,13 +260,13 @@ impl SpecRules for ScheduleSpec {
         check_count(faults, "/spec/blockStorageRefs", self.block_storage_refs.len(), 0, 64);
         check_count(faults, "/spec/instanceRefs", self.instance_refs.len(), 0, 64);
         if self.all_instances && !self.instance_refs.is_empty() {
-            faults.push(FieldError::new(
+            faults.add(
                 "/spec/instanceRefs",
                 message!(
                     "schedule.all-instances-conflict",
                     "cannot be combined with allInstances; omit one of them"
                 ),
-            ));
+            );
         }
         check_calendar(self, faults);
     }
@@ -303,7 +282,7 @@ impl SpecRules for ScheduleSpec {
             };
             list.iter().take(64).enumerate().map(link)
         });
-        sources.chain(self.bucket_ref.as_ref().map(link_to_bucket)).collect()
+        sources.chain(self.declared_links()).collect()
     }
 
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {

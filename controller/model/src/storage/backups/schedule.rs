@@ -19,7 +19,7 @@ use rempart_api::{Kind, Reference, Timestamp, Urn};
 
 use crate::core::command::PutCommand;
 use crate::core::object::{BackupDetail, Object};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::State;
 use cadence::Cadence;
@@ -66,7 +66,7 @@ pub fn check_time_zone(state: &State, put: &PutCommand) -> Result<(), Refusal> {
             "time zone {name:?} does not exist; use an IANA name, such as Europe/Paris"
         ),
     };
-    Err(Refusal::invalid(vec![FieldError::new("/spec/timeZone", why)]))
+    Err(Refusal::invalid_at("/spec/timeZone", why))
 }
 
 /// Returns the actions that all schedules require at `now`. While a schedule's backup of a volume or instance is in progress, it

@@ -151,7 +151,7 @@ impl Tx {
         mut image: Object,
         old: Option<&Spec>,
     ) -> Result<Arc<Object>, Refusal> {
-        let invalid = |pointer: &str, why: Message| Refusal::invalid(vec![FieldError::new(pointer, why)]);
+        let invalid = |pointer: &str, why: Message| Refusal::invalid_at(pointer, why);
         let (Spec::Image(spec), Detail::Image(detail)) = (&mut image.spec, &mut image.detail) else {
             return Ok(self.write(image));
         };

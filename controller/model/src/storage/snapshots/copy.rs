@@ -57,7 +57,7 @@ impl Tx {
                 member.size_gb,
                 new.size_gb
             );
-            return Err(Refusal::invalid(vec![FieldError::new("/spec/sizeGB", why)]));
+            return Err(Refusal::invalid_at("/spec/sizeGB", why));
         }
         self.state
             .by_uid(member.uid)

@@ -1,14 +1,12 @@
 //! Snapshots: of one volume, or of all volumes of an instance at one moment.
 
+use rempart_api::Reference;
 use rempart_api::snapshot::SnapshotSpec;
-use rempart_api::{Kind, Reference};
 
 use crate::core::explanation::{Explanation, FleetCauses};
 use crate::core::object::{Detail, Object};
-use crate::core::refusal::FieldError;
-use crate::core::spec::{
-    Admission, Admitted, Link, LinkStrength, SpecRules, StatusFields, check_same, without,
-};
+use crate::core::refusal::{Faults as _, FieldError};
+use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, without};
 use crate::core::state::State;
 use crate::core::tx::Tx;
 
@@ -27,15 +25,7 @@ impl SpecRules for SnapshotSpec {
             ),
             _ => return,
         };
-        faults.push(FieldError::new("/spec", why));
-    }
-
-    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
-        check_same(faults, "/spec/quiesce", &old.quiesce, &self.quiesce);
-    }
-
-    fn links(&self) -> Vec<Link<'_>> {
-        links_to_source(self.block_storage_ref.as_ref(), self.instance_ref.as_ref())
+        faults.add("/spec", why);
     }
 
     fn new_detail(&self) -> Detail {
@@ -63,21 +53,4 @@ impl SpecRules for SnapshotSpec {
         let Detail::Snapshot(snapshot) = &object.detail else { return None };
         super::explain::explain(state, object, snapshot)
     }
-}
-
-/// Returns the links to the source of a snapshot or backup.
-pub(crate) fn links_to_source<'a>(
-    volume: Option<&'a Reference>,
-    instance: Option<&'a Reference>,
-) -> Vec<Link<'a>> {
-    let sources = [
-        ("/spec/blockStorageRef", volume, Kind::BlockStorage),
-        ("/spec/instanceRef", instance, Kind::Instance),
-    ];
-    sources
-        .into_iter()
-        .filter_map(|(pointer, source, kind)| {
-            Some(Link::new(pointer, source?, kind, LinkStrength::Copied).fixed())
-        })
-        .collect()
 }

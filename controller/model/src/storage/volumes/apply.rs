@@ -12,7 +12,7 @@ use crate::core::command::{FillCommand, VolumeReport};
 use crate::core::conflicts::Operation;
 use crate::core::object::{Detail, Object, VolumeDetail};
 use crate::core::planted::planted;
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::{Faults as _, Refusal};
 use crate::core::spec::{Spec, check_digest};
 use crate::core::stored_failures::NOT_RECOVERED;
 use crate::core::tx::Tx;
@@ -73,7 +73,7 @@ impl Tx {
                     "the image requires at least {needed_gb} GB; got {} GB",
                     new.size_gb
                 );
-                return Err(Refusal::invalid(vec![FieldError::new("/spec/sizeGB", why)]));
+                return Err(Refusal::invalid_at("/spec/sizeGB", why));
             }
             detail.content.clone_from(&image_detail.content);
             detail.boot = Some(spec.boot.unwrap_or_default());
@@ -114,7 +114,7 @@ impl Tx {
         let mut faults = Vec::new();
         check_digest(&mut faults, "/sha256", &content.sha256);
         if content.size_bytes == 0 {
-            faults.push(FieldError::new("/sizeBytes", message!("field.zero", "must not be 0")));
+            faults.add("/sizeBytes", message!("field.zero", "must not be 0"));
         }
         if content.virtual_size_bytes == 0 || content.virtual_size_bytes > u64::from(spec.size_gb) << 30 {
             let why = message!(
@@ -123,11 +123,9 @@ impl Tx {
                 spec.size_gb,
                 content.virtual_size_bytes
             );
-            faults.push(FieldError::new("/virtualSizeBytes", why));
+            faults.add("/virtualSizeBytes", why);
         }
-        if !faults.is_empty() {
-            return Err(Refusal::invalid(faults));
-        }
+        faults.into_result()?;
         let in_use = self.state.referrers(&fill.urn).next().is_some();
         let has_source = spec.source_image_ref.is_some();
         // Changes only the copy, which is written only if the command is accepted.

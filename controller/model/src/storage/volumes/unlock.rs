@@ -5,7 +5,7 @@ use rempart_api::Kind;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::UnlockCommand;
 use crate::core::object::Detail;
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::Refusal;
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 
@@ -40,7 +40,7 @@ impl Tx {
                 "volume.wrong-key",
                 "does not match the key that {urn} was first unlocked with; no other key can unlock it"
             );
-            return Err(Refusal::invalid(vec![FieldError::new("/key", why)]));
+            return Err(Refusal::invalid_at("/key", why));
         }
         if known.secret.is_empty() {
             self.change_volume(volume.uid, |detail| {

@@ -44,7 +44,7 @@ fn every_operator_selects_as_specified() {
         ("größe=groß*", &["größe=größer;größe=großartig"], &["größe=klein"]),
     ];
     for (text, selected, others) in table {
-        let selector = Selector::parse(text).unwrap_or_else(|error| panic!("{text}: {error}"));
+        let selector = Selector::parse(text).unwrap_or_else(|error| panic!("{text}: {error:?}"));
         for one in *selected {
             assert!(selector.matches(&labels(one)), "{text} selects {one:?}");
         }
@@ -75,8 +75,8 @@ fn invalid_selector_is_refused_with_its_position() {
         ("a b=c", 1, "whitespace"),
     ] {
         let error = Selector::parse(text).expect_err(text);
-        assert_eq!(error.at, at, "{text}: {error}");
-        assert!(error.why.contains(expected), "{text}: {error}");
+        assert_eq!(error.at, at, "{text}: {error:?}");
+        assert!(error.why.contains(expected), "{text}: {error:?}");
     }
     let many = vec!["a"; MAX_TERMS].join(",");
     assert!(Selector::parse(&many).is_ok());

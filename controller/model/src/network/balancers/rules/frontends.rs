@@ -2,7 +2,7 @@
 
 use rempart_api::load_balancer::{Frontend, FrontendProtocol, HttpRoute, LoadBalancerSpec};
 
-use crate::core::refusal::FieldError;
+use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::{check_count, check_range, check_text};
 use crate::network::balancers::backends::{Backend, without_port};
 use crate::network::balancers::members::MAX_MEMBERS;
@@ -42,7 +42,7 @@ pub(super) fn check_backend(faults: &mut Vec<FieldError>, backend: Backend<'_>) 
                 "balancer.label-length",
                 "keys must have 1 to {MAX_LABEL_LENGTH} characters, and values at most {MAX_LABEL_LENGTH}"
             );
-            faults.push(FieldError::new(pointer, why));
+            faults.add(pointer, why);
         }
     }
     check_path(
@@ -65,7 +65,7 @@ fn check_path(faults: &mut Vec<FieldError>, pointer: String, path: Option<&str>)
             "balancer.check-path",
             "must begin with / and have at most {MAX_PATH_LENGTH} characters; percent-encode spaces and characters outside ASCII"
         );
-        faults.push(FieldError::new(pointer, why));
+        faults.add(pointer, why);
     }
 }
 
@@ -136,7 +136,7 @@ fn check_route(faults: &mut Vec<FieldError>, pointer: &str, route: &HttpRoute, b
     } else {
         return;
     };
-    faults.push(FieldError::new(pointer, why));
+    faults.add(pointer, why);
 }
 
 pub(super) fn check_proxy(
@@ -150,7 +150,7 @@ pub(super) fn check_proxy(
             "balancer.proxy-needs-tcp",
             "must be tcp for HTTP and for the PROXY protocol; give UDP a frontend of its own"
         );
-        faults.push(FieldError::new(format!("{pointer}/protocol"), why));
+        faults.add(format!("{pointer}/protocol"), why);
     }
     check_count(faults, &format!("{pointer}/http/routes"), frontend.routes().len(), 0, MAX_ROUTES);
     let certificates = frontend.http.as_ref().and_then(|http| http.certificate_refs.as_ref());
@@ -169,6 +169,6 @@ pub(super) fn check_proxy(
             "port {} can redirect only from HTTP to an HTTPS port; add one, or turn the redirect off",
             frontend.port
         );
-        faults.push(FieldError::new(format!("{pointer}/http/redirectToHttps"), why));
+        faults.add(format!("{pointer}/http/redirectToHttps"), why);
     }
 }

@@ -2,12 +2,7 @@
 
 use proc_macro::{Delimiter, Group, Ident, Literal, TokenStream, TokenTree};
 
-/// Turns `(callback!) id "{a} {:?}" (b)` into `callback!(@expanded id "{a} {:?}" "{}" a "{:?}" (b))`.
-///
-/// # Panics
-/// At compile time, if the template and the arguments do not match.
-#[proc_macro]
-pub fn with_arguments(input: TokenStream) -> TokenStream {
+pub(crate) fn with_arguments(input: TokenStream) -> TokenStream {
     let mut input = input.into_iter();
     let (Some(TokenTree::Group(callback)), Some(id), Some(template)) =
         (input.next(), input.next(), input.next())
