@@ -14,7 +14,7 @@ use crate::commands::{
 use crate::plumbing::argument;
 use crate::plumbing::kinds::KindName;
 use crate::plumbing::listing::ListOptions;
-use crate::plumbing::output::Format;
+use crate::plumbing::screen::Format;
 use crate::plumbing::session::ContextOverrides;
 use nouns::Invocation;
 

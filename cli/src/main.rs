@@ -20,14 +20,13 @@ use commands::{
 use plumbing::config::Config;
 use plumbing::failure::{Exit, Failure, Result};
 use plumbing::listing::ListOptions;
-use plumbing::output::Format;
 use plumbing::scope_options::ScopeOptions;
-use plumbing::screen::Screen;
+use plumbing::screen::{Format, Screen};
 use plumbing::session::{Session, Settings};
 use plumbing::{config, output};
 
 fn main() -> ExitCode {
-    let screen = Screen::new();
+    let mut screen = Screen::new();
     let args = match Args::try_parse_from(std::env::args_os()) {
         Ok(args) => args,
         Err(error) => {
@@ -42,6 +41,7 @@ fn main() -> ExitCode {
             };
         }
     };
+    screen.format = args.global.output;
     screen.set_scope(ScopeOptions::of(&args.global.overrides()));
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
@@ -84,10 +84,9 @@ fn finish(screen: &Screen, result: Result<()>) -> ExitCode {
 
 async fn run(args: &Args, screen: &Screen) -> Result<()> {
     let env = |name: &str| std::env::var(name).ok();
-    let format = args.global.output;
     match &args.command {
         Command::Completion { shell } => {
-            if format != Format::Table {
+            if !screen.shows_tables() {
                 return Err(Failure::usage("a completion script does not support JSON or YAML output")
                     .next("Omit -o"));
             }
@@ -97,16 +96,15 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
         }
         Command::Version => {
             let version = env!("CARGO_PKG_VERSION");
-            return match format {
+            return match screen.format {
                 Format::Table => screen.print(&format!("rempart {version}")),
-                _ => output::value(screen, format, &serde_json::json!({ "version": version })),
+                _ => output::value(screen, &serde_json::json!({ "version": version })),
             };
         }
         Command::Context(command) => {
-            return context::run(command, &args.global.overrides(), format, &config::path(env)?, screen)
-                .await;
+            return context::run(command, &args.global.overrides(), &config::path(env)?, screen).await;
         }
-        Command::Dependence(command_args) => return dependence::run(command_args, format, screen).await,
+        Command::Dependence(command_args) => return dependence::run(command_args, screen).await,
         _ => {}
     }
     // Open the session lazily, so that errors in arguments and files are reported before missing configuration.
@@ -116,91 +114,91 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
     };
     match &args.command {
         Command::List(List { kind, args: list }) if list.watch => {
-            watch::run(&open()?, format, kind.0, list.selector.as_deref()).await
+            watch::run(&open()?, kind.0, list.selector.as_deref()).await
         }
         Command::List(List { kind, args: list }) => {
-            resources::list(&open()?, format, kind.0, list.selector.as_deref(), &list.listing).await
+            resources::list(&open()?, kind.0, list.selector.as_deref(), &list.listing).await
         }
-        Command::Get(get) => resources::get(&open()?, format, get).await,
-        Command::Explain(explain) => resources::explain(&open()?, format, explain).await,
+        Command::Get(get) => resources::get(&open()?, get).await,
+        Command::Explain(explain) => resources::explain(&open()?, explain).await,
         Command::Delete(delete) => {
             delete.check(args.global.overrides().tenant.as_deref())?;
-            resources::delete(&open()?, format, delete).await
+            resources::delete(&open()?, delete).await
         }
         Command::Create(command) => {
             command.check()?;
-            create::run(&open()?, format, command).await
+            create::run(&open()?, command).await
         }
-        Command::Edit(edit) => change::edit(&open()?, format, edit).await,
-        Command::Label(label) => change::label(&open()?, format, label).await,
+        Command::Edit(edit) => change::edit(&open()?, edit).await,
+        Command::Label(label) => change::label(&open()?, label).await,
         Command::Protect(command) | Command::Unprotect(command) => {
             command.check()?;
-            protection::set(&open()?, format, command, matches!(args.command, Command::Protect(_))).await
+            protection::set(&open()?, command, matches!(args.command, Command::Protect(_))).await
         }
-        Command::SetFailover(command) => failover::set(&open()?, format, command).await,
-        Command::Grow(grow) => change::grow(&open()?, format, grow).await,
-        Command::Resize(resize) => resize::run(&open()?, format, resize).await,
-        Command::Reinitialize(command_args) => rebuild::reinitialize(&open()?, format, command_args).await,
+        Command::SetFailover(command) => failover::set(&open()?, command).await,
+        Command::Grow(grow) => change::grow(&open()?, grow).await,
+        Command::Resize(resize) => resize::run(&open()?, resize).await,
+        Command::Reinitialize(command_args) => rebuild::reinitialize(&open()?, command_args).await,
         Command::Rebuild(rebuild) => {
             let files =
                 launch::GuestFiles::of(screen, &rebuild.ssh_keys, rebuild.user_data.as_deref()).await?;
-            rebuild::run(&open()?, format, rebuild, files).await
+            rebuild::run(&open()?, rebuild, files).await
         }
-        Command::Logs(logs) => console::logs(&open()?, format, logs).await,
-        Command::Top(arguments) => top::run(&open()?, format, arguments).await,
+        Command::Logs(logs) => console::logs(&open()?, logs).await,
+        Command::Top(arguments) => top::run(&open()?, arguments).await,
         Command::Login(login) => {
-            commands::login::login(login, &args.global.overrides(), format, &config::path(env)?, screen).await
+            commands::login::login(login, &args.global.overrides(), &config::path(env)?, screen).await
         }
         Command::Logout => {
-            commands::login::logout(&args.global.overrides(), format, &config::path(env)?, screen).await
+            commands::login::logout(&args.global.overrides(), &config::path(env)?, screen).await
         }
-        Command::Session(command) => commands::sessions::run(&open()?, format, command).await,
+        Command::Session(command) => commands::sessions::run(&open()?, command).await,
         Command::Member(command) => {
-            commands::member::run(&open()?, format, command, args.global.overrides().workspace).await
+            commands::member::run(&open()?, command, args.global.overrides().workspace).await
         }
-        Command::Usage => usage::run(&open()?, format).await,
-        Command::Sovereignty(command_args) => sovereignty::run(&open()?, format, command_args).await,
+        Command::Usage => usage::run(&open()?).await,
+        Command::Sovereignty(command_args) => sovereignty::run(&open()?, command_args).await,
         Command::Apply(apply) => {
             let documents = apply::read(apply).await?;
-            apply::run(&open()?, format, apply, &documents).await
+            apply::run(&open()?, apply, &documents).await
         }
         Command::Run(run) => {
             let files = launch::GuestFiles::read(screen, run).await?;
-            launch::run(&open()?, format, run, files).await
+            launch::run(&open()?, run, files).await
         }
-        Command::Start(power) => power::run(&open()?, format, &InstanceAction::Start, power).await,
-        Command::Stop(power) => power::run(&open()?, format, &InstanceAction::Stop, power).await,
-        Command::Restart(power) => power::run(&open()?, format, &InstanceAction::Restart, power).await,
-        Command::UpgradeHardware(upgrade) => power::upgrade_hardware(&open()?, format, upgrade).await,
-        Command::Remove(remove) => power::remove(&open()?, format, remove).await,
+        Command::Start(power) => power::run(&open()?, &InstanceAction::Start, power).await,
+        Command::Stop(power) => power::run(&open()?, &InstanceAction::Stop, power).await,
+        Command::Restart(power) => power::run(&open()?, &InstanceAction::Restart, power).await,
+        Command::UpgradeHardware(upgrade) => power::upgrade_hardware(&open()?, upgrade).await,
+        Command::Remove(remove) => power::remove(&open()?, remove).await,
         Command::Console(console) => {
-            console.check(format)?;
-            console::run(&open()?, format, console).await
+            console.check(screen.format)?;
+            console::run(&open()?, console).await
         }
         Command::Ssh(ssh) => {
-            ssh.check(format)?;
+            ssh.check(screen.format)?;
             ssh::run(&open()?, ssh, &config::state_directory(env)?).await
         }
-        Command::Net(command) => net::run(&open()?, format, command).await,
-        Command::PublicIp(command) => public_ip::run(&open()?, format, command).await,
-        Command::SecurityGroup(command) => security_group::run(&open()?, format, command).await,
+        Command::Net(command) => net::run(&open()?, command).await,
+        Command::PublicIp(command) => public_ip::run(&open()?, command).await,
+        Command::SecurityGroup(command) => security_group::run(&open()?, command).await,
         Command::SshKey(ssh_key::Command::Add(add)) => {
             let file = add.read(screen, env("HOME")).await?;
-            ssh_key::add(&open()?, format, add, file).await
+            ssh_key::add(&open()?, add, file).await
         }
-        Command::Model(model::Command::Serve(serve)) => endpoint::serve(&open()?, format, serve).await,
-        Command::Own(verb) => verb.run(&open()?, format).await,
-        Command::Routes(command) => commands::routes::run(&open()?, format, command).await,
-        Command::Model(model::Command::Suggest) => model::suggestions::print(screen, format),
-        Command::Model(model::Command::Pull(pull)) => model::pull(&open()?, format, pull).await,
-        Command::Model(model::Command::Upload(upload)) => model::upload(&open()?, format, upload).await,
-        Command::Volume(command) => volume::run(&open()?, format, command).await,
+        Command::Model(model::Command::Serve(serve)) => endpoint::serve(&open()?, serve).await,
+        Command::Own(verb) => verb.run(&open()?).await,
+        Command::Routes(command) => commands::routes::run(&open()?, command).await,
+        Command::Model(model::Command::Suggest) => model::suggestions::print(screen),
+        Command::Model(model::Command::Pull(pull)) => model::pull(&open()?, pull).await,
+        Command::Model(model::Command::Upload(upload)) => model::upload(&open()?, upload).await,
+        Command::Volume(command) => volume::run(&open()?, command).await,
         Command::Image(image::Command::Upload(upload)) => {
             let disk = image::open(screen, upload)?;
-            image::run(&open()?, format, upload, &disk).await
+            image::run(&open()?, upload, &disk).await
         }
-        Command::Image(image::Command::Pull(pull)) => image::pull::run(&open()?, format, pull).await,
-        Command::Image(image::Command::Catalogue) => image::pull::print_catalogue(&open()?, format).await,
+        Command::Image(image::Command::Pull(pull)) => image::pull::run(&open()?, pull).await,
+        Command::Image(image::Command::Catalogue) => image::pull::print_catalogue(&open()?).await,
         Command::Mcp(command_args) => {
             // One process serves one assistant, for as long as it runs.
             let screen: &'static Screen = Box::leak(Box::new(Screen::new()));
@@ -212,22 +210,22 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
             .await
         }
         Command::Export(export) => {
-            export::run(&open()?, format, export, args.global.overrides().workspace.as_deref()).await
+            export::run(&open()?, export, args.global.overrides().workspace.as_deref()).await
         }
         Command::Import(import) => {
-            import::run(&open()?, format, import, args.global.overrides().workspace.as_deref()).await
+            import::run(&open()?, import, args.global.overrides().workspace.as_deref()).await
         }
-        Command::Audit(audit) => audit::run(&open()?, format, audit).await,
-        Command::Web(web) => web::run(&open()?, format, web).await,
-        Command::Status => status::run(&open()?, format).await,
+        Command::Audit(audit) => audit::run(&open()?, audit).await,
+        Command::Web(web) => web::run(&open()?, web).await,
+        Command::Status => status::run(&open()?).await,
         Command::Hosts => {
-            resources::list(&open()?, format, rempart_api::Kind::Host, None, &ListOptions::default()).await
+            resources::list(&open()?, rempart_api::Kind::Host, None, &ListOptions::default()).await
         }
-        Command::Host(command) => host::run(&open()?, format, command).await,
-        Command::Migrate(migrate) => migration::migrate(&open()?, format, migrate).await,
-        Command::Migration(command) => migration::run(&open()?, format, command).await,
-        Command::Cluster(command) => cluster::run(&open()?, format, command).await,
-        Command::Fleet(command) => fleet::run(&open()?, format, command).await,
+        Command::Host(command) => host::run(&open()?, command).await,
+        Command::Migrate(migrate) => migration::migrate(&open()?, migrate).await,
+        Command::Migration(command) => migration::run(&open()?, command).await,
+        Command::Cluster(command) => cluster::run(&open()?, command).await,
+        Command::Fleet(command) => fleet::run(&open()?, command).await,
         Command::Context(_) | Command::Dependence(_) | Command::Completion { .. } | Command::Version => {
             Ok(())
         }

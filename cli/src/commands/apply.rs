@@ -19,7 +19,8 @@ use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::input;
 use crate::plumbing::kinds;
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
+use crate::plumbing::screen::Format;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
 use crate::plumbing::wait::{self, Goal};
@@ -161,12 +162,7 @@ pub(crate) async fn read_definitions(session: &Session<'_>, file: PathBuf) -> Re
     wanted.map(|one| one.map(|one| (one.urn, one.body))).collect()
 }
 
-pub(crate) async fn run(
-    session: &Session<'_>,
-    format: Format,
-    apply: &Apply,
-    documents: &[Document],
-) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, apply: &Apply, documents: &[Document]) -> Result<()> {
     let mut wanted = documents
         .iter()
         .map(|document| resolve_document(session, &document.location, &document.content))
@@ -188,11 +184,11 @@ pub(crate) async fn run(
             warnings.iter().for_each(|warning| crate::plumbing::workflow::warn(session, warning));
             problems
         };
-        return dry_run::run(session, format, apply.create_only, &wanted, problems).await;
+        return dry_run::run(session, apply.create_only, &wanted, problems).await;
     }
     let mut views = match apply.atomic {
-        true => atomic::write(session, format, documents, &wanted, apply.create_only).await?,
-        false => write_each(session, format, &wanted, apply.create_only).await?,
+        true => atomic::write(session, documents, &wanted, apply.create_only).await?,
+        false => write_each(session, &wanted, apply.create_only).await?,
     };
     if apply.wait {
         session.screen.if_interrupted("All resources were written; the changes continue in the background.");
@@ -202,16 +198,15 @@ pub(crate) async fn run(
             views.extend(wait::until(session, &one.urn, Goal::Active, wait_options).await?);
         }
     }
-    match format {
+    match session.screen.format {
         Format::Table => Ok(()),
-        Format::Json | Format::Yaml => output::list(session.screen, format, wanted[0].urn.kind(), &views),
+        Format::Json | Format::Yaml => output::list(session.screen, wanted[0].urn.kind(), &views),
     }
 }
 
 /// Writes the resources in order, and stops at the first failure.
 async fn write_each(
     session: &Session<'_>,
-    format: Format,
     wanted: &[DesiredResource],
     create_only: bool,
 ) -> Result<Vec<ResourceView>> {
@@ -222,7 +217,7 @@ async fn write_each(
     }
     let mut views = Vec::new();
     for (done, one) in wanted.iter().enumerate() {
-        match write(session, one, create_only, format).await {
+        match write(session, one, create_only).await {
             Ok(view) => views.push(view),
             Err(failure) if done > 0 && create_only => {
                 return Err(failure.next(format!(

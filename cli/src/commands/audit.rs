@@ -4,7 +4,7 @@ use rempart_api::Timestamp;
 use rempart_api::audit::{AuditEntry, AuditQuery};
 
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::quantity::now_ms;
 use crate::plumbing::screen::{Tone, sanitise};
 use crate::plumbing::session::Session;
@@ -57,7 +57,7 @@ fn parse_since(text: &str) -> std::result::Result<Timestamp, String> {
     }
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, audit: &Audit) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, audit: &Audit) -> Result<()> {
     let tenant = match (&session.settings.tenant, audit.all_tenants) {
         (_, true) => None,
         (Some(tenant), false) => Some(tenant.as_str()),
@@ -100,8 +100,8 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, audit: &Audit) ->
             .screen
             .note("Some entries are missing on this controller and are being fetched. Try again later.");
     }
-    if format != Format::Table {
-        return output::value(session.screen, format, &entries);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &entries);
     }
     let rows: Vec<Vec<Cell>> = entries.iter().map(row).collect();
     session.screen.print(&render(session.screen, &["TIME", "WHO", "WHAT", "ABOUT", "RESULT"], &rows))

@@ -11,13 +11,12 @@ use crate::commands::import::is_same_sku;
 use crate::commands::launch::NetworkOptions;
 use crate::commands::resize::{restarts, wait_for_change};
 use crate::commands::snapshot::source;
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name, referred};
 use crate::plumbing::terminal::confirm;
 use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, DryRunOption, PendingWorkflow, name_beside};
+use crate::plumbing::{argument, output};
 
 /// Subcommands of `backup`.
 #[derive(Debug, clap::Subcommand)]
@@ -120,14 +119,14 @@ pub(crate) struct Restore {
     wait_options: WaitOptions,
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     match command {
-        Command::Create(create) => self::create(session, format, create).await,
-        Command::Restore(restore) => self::restore(session, format, restore).await,
+        Command::Create(create) => self::create(session, create).await,
+        Command::Restore(restore) => self::restore(session, restore).await,
     }
 }
 
-async fn create(session: &Session<'_>, format: Format, create: &Create) -> Result<()> {
+async fn create(session: &Session<'_>, create: &Create) -> Result<()> {
     let backup = session.urn(Kind::Backup, &create.name)?;
     let (field, source) = source(session, create.instance.as_deref(), create.volume.as_deref())?;
     let mut spec = json!({ field: Reference::to_urn(&source), "quiesce": create.quiesce });
@@ -145,15 +144,15 @@ async fn create(session: &Session<'_>, format: Format, create: &Create) -> Resul
             .await?;
     if create.wait_options.no_wait {
         session.screen.note(&format!("Creating {}.", full_name(&backup)));
-        return show(session, format, Kind::Backup, &view);
+        return show(session, Kind::Backup, &view);
     }
     session.screen.if_interrupted("Interrupted; the backup continues in the background.");
     let view = wait::until(session, &backup, Goal::Active, create.wait_options).await?.unwrap_or(view);
     session.screen.note(&format!("{} is ready.", full_name(&backup)));
-    show(session, format, Kind::Backup, &view)
+    show(session, Kind::Backup, &view)
 }
 
-async fn restore(session: &Session<'_>, format: Format, restore: &Restore) -> Result<()> {
+async fn restore(session: &Session<'_>, restore: &Restore) -> Result<()> {
     let backup = session.urn(Kind::Backup, &restore.name)?;
     let status = ready_status(session, &backup).await?;
     let names: Vec<_> = status.volumes.iter().map(|volume| volume.name.as_str()).collect();
@@ -163,7 +162,7 @@ async fn restore(session: &Session<'_>, format: Format, restore: &Restore) -> Re
         if restore.size.is_some() {
             return Err(usage_error("--size applies to a single volume".to_owned()));
         }
-        return restore_instance(session, format, &backup, restore).await;
+        return restore_instance(session, &backup, restore).await;
     }
     let instance_options = [
         ("--sku", restore.sku.is_some()),
@@ -191,7 +190,7 @@ async fn restore(session: &Session<'_>, format: Format, restore: &Restore) -> Re
         full_name(&to),
         full_name(&backup)
     ));
-    show(session, format, Kind::BlockStorage, &view)
+    show(session, Kind::BlockStorage, &view)
 }
 
 /// Returns the status of a backup, provided that it is stored completely.
@@ -203,12 +202,7 @@ pub(crate) async fn ready_status(session: &Session<'_>, backup: &Urn) -> Result<
     })
 }
 
-async fn restore_instance(
-    session: &Session<'_>,
-    format: Format,
-    backup: &Urn,
-    restore: &Restore,
-) -> Result<()> {
+async fn restore_instance(session: &Session<'_>, backup: &Urn, restore: &Restore) -> Result<()> {
     let mut to = session.urn(Kind::Instance, &restore.to)?;
     if let Some(workspace) = &restore.to_workspace {
         to = Urn::in_workspace(Kind::Instance, to.tenant(), workspace, to.name());
@@ -231,11 +225,11 @@ async fn restore_instance(
     (request.in_place, request.keep_volumes) = (restore.in_place, restore.keep_volumes);
     let request = Workflow::Restore(Box::new(request));
     if restore.dry_run.dry_run {
-        return workflow::print_plan(session, format, &workflow::plan(session, &to, &request).await?);
+        return workflow::print_plan(session, &workflow::plan(session, &to, &request).await?);
     }
     if restore.in_place {
         roll_back(session, backup, PendingWorkflow::plan(session, &to, request).await?, restore).await?;
-        return show(session, format, Kind::Instance, &session.get(&to).await?);
+        return show(session, Kind::Instance, &session.get(&to).await?);
     }
     workflow::execute(session, &to, &request).await?;
     let name = full_name(&to);
@@ -249,7 +243,7 @@ async fn restore_instance(
         wait::until(session, &to, Goal::Power(PowerState::On), restore.wait_options).await?;
         session.screen.note(&format!("{name} is restored and running."));
     }
-    show(session, format, Kind::Instance, &session.get(&to).await?)
+    show(session, Kind::Instance, &session.get(&to).await?)
 }
 
 /// Asks for confirmation of a restore in place, carries it out, and waits for it.
@@ -331,6 +325,6 @@ async fn create_or_reuse(
     }
 }
 
-fn show(session: &Session<'_>, format: Format, kind: Kind, view: &ResourceView) -> Result<()> {
-    if format == Format::Table { Ok(()) } else { output::one(session.screen, format, kind, view) }
+fn show(session: &Session<'_>, kind: Kind, view: &ResourceView) -> Result<()> {
+    if session.screen.shows_tables() { Ok(()) } else { output::one(session.screen, kind, view) }
 }

@@ -12,7 +12,7 @@ use crate::args::Consent;
 use crate::commands::change::modify_if_different;
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::terminal::confirm;
 use crate::plumbing::workflow::{self, DryRunOption};
@@ -156,7 +156,7 @@ fn merge(spec: &mut Value, fields: &[(&str, Value)]) {
     }
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let Command::Set(set) = command;
     let schedule = session.urn(Kind::BackupSchedule, &set.name)?;
     let fields = set.fields(session)?;
@@ -180,7 +180,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
             .plan_put(&schedule, &body)
             .await
             .map_err(|error| session.failure("plan", &schedule, &error))?;
-        return workflow::print_plan(session, format, &plan);
+        return workflow::print_plan(session, &plan);
     }
     // Scripts without a terminal predate this question, and the grace period protects their backups.
     if list_released(session, &schedule, &body).await? && std::io::stdin().is_terminal() {
@@ -198,7 +198,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
         }
     };
     session.screen.note(&format!("{verb} {}.", full_name(&schedule)));
-    output::one(session.screen, format, Kind::BackupSchedule, &view)
+    output::one(session.screen, Kind::BackupSchedule, &view)
 }
 
 /// Warns if the `spec` of a new schedule leaves the number of recent backups to the default.

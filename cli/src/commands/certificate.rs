@@ -6,10 +6,9 @@ use rempart_api::Kind;
 use serde_json::json;
 
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::Session;
 use crate::plumbing::wording::with_network_options;
-use crate::plumbing::{argument, input, preflight};
+use crate::plumbing::{argument, input, output, preflight};
 
 /// Subcommands of `certificate`.
 #[derive(Debug, clap::Subcommand)]
@@ -47,7 +46,7 @@ Load balancers switch to a renewed certificate without dropping a connection.")]
     },
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let (name, spec) = match command {
         Command::Request { name, domains } => (name, json!({ "domains": domains })),
         Command::Upload { name, certificate, private_key } => {
@@ -68,5 +67,5 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
         }
     };
     let view = written.map_err(|failure| Failure { text: with_network_options(&failure.text), ..failure })?;
-    output::one(session.screen, format, Kind::Certificate, &view)
+    output::one(session.screen, Kind::Certificate, &view)
 }

@@ -11,7 +11,7 @@ use crate::commands::apply;
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::kinds::KindName;
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::wait::{self, Goal};
 
@@ -103,7 +103,7 @@ pub(crate) struct EditArgs {
     name: String,
 }
 
-pub(crate) async fn label(session: &Session<'_>, format: Format, label: &Label) -> Result<()> {
+pub(crate) async fn label(session: &Session<'_>, label: &Label) -> Result<()> {
     let urn = session.urn(label.kind.0, &label.args.name)?;
     let view = modify(session, &urn, |body| {
         for change in &label.args.labels {
@@ -119,10 +119,10 @@ pub(crate) async fn label(session: &Session<'_>, format: Format, label: &Label) 
     let labels: Vec<_> = labels.collect();
     let all = if labels.is_empty() { "none".to_owned() } else { labels.join(",") };
     session.screen.note(&format!("Labels of {}: {all}", full_name(&urn)));
-    if format == Format::Table { Ok(()) } else { output::one(session.screen, format, urn.kind(), &view) }
+    if session.screen.shows_tables() { Ok(()) } else { output::one(session.screen, urn.kind(), &view) }
 }
 
-pub(crate) async fn grow(session: &Session<'_>, format: Format, grow: &Grow) -> Result<()> {
+pub(crate) async fn grow(session: &Session<'_>, grow: &Grow) -> Result<()> {
     let urn = session.urn(Kind::BlockStorage, &grow.name)?;
     let larger = |body: &mut Value| {
         body["spec"]["sizeGB"] = json!(grow.size_gb);
@@ -132,7 +132,7 @@ pub(crate) async fn grow(session: &Session<'_>, format: Format, grow: &Grow) -> 
     if !grow.wait_options.no_wait {
         view = wait::until(session, &urn, Goal::Active, grow.wait_options).await?.unwrap_or(view);
     }
-    output::one(session.screen, format, urn.kind(), &view)
+    output::one(session.screen, urn.kind(), &view)
 }
 
 /// Number of attempts when a write conflicts with a concurrent change.
@@ -194,7 +194,7 @@ async fn read_and_write<T>(
     }
 }
 
-pub(crate) async fn edit(session: &Session<'_>, format: Format, edit: &Edit) -> Result<()> {
+pub(crate) async fn edit(session: &Session<'_>, edit: &Edit) -> Result<()> {
     let urn = session.urn(edit.kind.0, &edit.args.name)?;
     let mut view = session.get(&urn).await?;
     // The status is owned by the server.
@@ -212,7 +212,7 @@ pub(crate) async fn edit(session: &Session<'_>, format: Format, edit: &Edit) -> 
     }
     let apply = apply::Apply::for_file(path.to_path_buf());
     let applied = match apply::read(&apply).await {
-        Ok(documents) => apply::run(session, format, &apply, &documents).await,
+        Ok(documents) => apply::run(session, &apply, &documents).await,
         Err(failure) => Err(failure),
     };
     let Err(failure) = applied else { return Ok(()) };

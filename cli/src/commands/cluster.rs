@@ -9,13 +9,12 @@ use rempart_api::cluster::{Replica, ReplicaList, ReplicaRole};
 use tokio::time::{Instant, sleep};
 
 use crate::args::{Consent, WaitOptions};
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::Tone;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
 use crate::plumbing::terminal::confirm;
+use crate::plumbing::{argument, output};
 
 mod backup;
 
@@ -97,7 +96,7 @@ pub(crate) enum MemberCommand {
     },
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     match command {
         Command::Status => {}
         Command::Member(MemberCommand::Add { id, address, wait_options }) => {
@@ -120,7 +119,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
             wait_for_voter(session, *new, wait_options).await.map_err(|failure| failure.next(&rest))?;
             remove_replaced(session, *old, wait_options).await?;
         }
-        Command::Backup { recipients, to } => return backup::take(session, format, recipients, to).await,
+        Command::Backup { recipients, to } => return backup::take(session, recipients, to).await,
         Command::Resume { without, consent } => {
             let question = match without.is_empty() {
                 true => "Resume writes?".to_owned(),
@@ -139,8 +138,8 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
         }
     }
     let list = list_of(session).await?;
-    if format != Format::Table {
-        return output::value(session.screen, format, &list);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &list);
     }
     if matches!(command, Command::Status) {
         session.screen.print(render(session.screen, &HEADINGS, &rows(&list.items)).trim_end())?;

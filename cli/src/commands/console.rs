@@ -14,12 +14,12 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::mpsc;
 
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::screen::Format;
 use crate::plumbing::screen::{Screen, sanitise};
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::terminal::TerminalModeGuard;
+use crate::plumbing::{argument, output};
 
 /// Arguments of `console`.
 #[derive(Debug, clap::Args)]
@@ -83,16 +83,16 @@ pub(crate) async fn log(session: &Session<'_>, urn: &Urn, tail_bytes: u32) -> Re
     log.map_err(|error| session.failure("read the serial log of", urn, &error))
 }
 
-pub(crate) async fn logs(session: &Session<'_>, format: Format, logs: &Logs) -> Result<()> {
+pub(crate) async fn logs(session: &Session<'_>, logs: &Logs) -> Result<()> {
     let urn = session.urn(Kind::Instance, &logs.name)?;
-    if logs.follow && format != Format::Table {
+    if logs.follow && !session.screen.shows_tables() {
         return Err(
             Failure::usage("--follow does not support JSON or YAML output").next("Omit -o or --follow")
         );
     }
     let mut printed = log(session, &urn, logs.tail_bytes).await?;
-    if format != Format::Table {
-        return output::value(session.screen, format, &serde_json::json!({ "log": printed }));
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &serde_json::json!({ "log": printed }));
     }
     if !logs.follow {
         return session.screen.print(&printed);
@@ -118,13 +118,13 @@ fn new_output<'a>(printed: &str, now: &'a str) -> &'a str {
     now.rfind(mark).map_or(now, |at| &now[at + mark.len()..])
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, console: &Console) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, console: &Console) -> Result<()> {
     let urn = session.urn(Kind::Instance, &console.name)?;
     if console.log {
         let log = log(session, &urn, console.tail_bytes).await?;
-        return match format {
+        return match session.screen.format {
             Format::Table => session.screen.print(&log),
-            _ => output::value(session.screen, format, &serde_json::json!({ "log": log })),
+            _ => output::value(session.screen, &serde_json::json!({ "log": log })),
         };
     }
     match &console.vnc_socket {

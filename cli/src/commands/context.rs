@@ -14,12 +14,11 @@ use crate::args::Consent;
 use crate::plumbing::config::{Config, Context, Secret, read_private};
 use crate::plumbing::credential::{PrivateKey, TokenSource, check_token, signer};
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::input;
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::Screen;
 use crate::plumbing::session::{ContextOverrides, Session, Settings, absolute, check_server, is_exposed};
 use crate::plumbing::table::{Cell, render};
 use crate::plumbing::terminal::{self, confirm};
+use crate::plumbing::{input, output};
 
 /// Subcommands of `context`.
 #[derive(Debug, Subcommand)]
@@ -89,19 +88,18 @@ pub(crate) struct Add {
 pub(crate) async fn run(
     command: &Command,
     overrides: &ContextOverrides,
-    format: Format,
     path: &Path,
     screen: &Screen,
 ) -> Result<()> {
     let mut config = Config::load(path)?;
     match command {
-        Command::Add(add) => return self::add(add, overrides, format, config, path, screen).await,
+        Command::Add(add) => return self::add(add, overrides, config, path, screen).await,
         Command::Use { name } => {
             check_exists(&config, name)?;
             config.current = Some(name.clone());
             config.save(path)?;
             screen.note(&format!("The current context is {name}."));
-            print_result(screen, format, name, &json!({ "current": true }))?;
+            print_result(screen, name, &json!({ "current": true }))?;
         }
         Command::Remove { name, consent } => {
             check_exists(&config, name)?;
@@ -118,24 +116,24 @@ pub(crate) async fn run(
                 "Its token remains valid until it expires"
             };
             screen.note(&format!("Context {name} is removed. {token}."));
-            print_result(screen, format, name, &json!({ "removed": true }))?;
+            print_result(screen, name, &json!({ "removed": true }))?;
         }
-        Command::List => list(&config, format, screen)?,
-        Command::Show => show(overrides, &config, format, screen)?,
+        Command::List => list(&config, screen)?,
+        Command::Show => show(overrides, &config, screen)?,
     }
     Ok(())
 }
 
 /// Prints the result as JSON or YAML. In table format, the note on standard error is enough.
-fn print_result(screen: &Screen, format: Format, name: &str, details: &serde_json::Value) -> Result<()> {
-    if format == Format::Table {
+fn print_result(screen: &Screen, name: &str, details: &serde_json::Value) -> Result<()> {
+    if screen.shows_tables() {
         return Ok(());
     }
     let mut result = json!({ "name": name });
     if let (Some(result), Some(details)) = (result.as_object_mut(), details.as_object()) {
         result.extend(details.clone());
     }
-    output::value(screen, format, &result)
+    output::value(screen, &result)
 }
 
 pub(super) fn check_exists(config: &Config, name: &str) -> Result<()> {
@@ -150,7 +148,6 @@ pub(super) fn check_exists(config: &Config, name: &str) -> Result<()> {
 async fn add(
     add: &Add,
     overrides: &ContextOverrides,
-    format: Format,
     mut config: Config,
     path: &Path,
     screen: &Screen,
@@ -196,7 +193,7 @@ async fn add(
     let current = config.current.as_ref() == Some(&add.name);
     let word = if current { "and is the current one" } else { "but is not the current one" };
     screen.note(&format!("Context {} is saved in {}, {word}.", add.name, path.display()));
-    print_result(screen, format, &add.name, &json!({ "current": current }))
+    print_result(screen, &add.name, &json!({ "current": current }))
 }
 
 pub(super) fn warn_if_exposed(server: &str, screen: &Screen) {
@@ -272,8 +269,8 @@ async fn verify(name: &str, config: &Config, screen: &Screen) -> Result<()> {
     Ok(())
 }
 
-fn list(config: &Config, format: Format, screen: &Screen) -> Result<()> {
-    if format != Format::Table {
+fn list(config: &Config, screen: &Screen) -> Result<()> {
+    if !screen.shows_tables() {
         let contexts: Vec<_> =
             config.contexts.iter().map(|(name, context)| {
                 json!({
@@ -282,7 +279,7 @@ fn list(config: &Config, format: Format, screen: &Screen) -> Result<()> {
                     "current": config.current.as_ref() == Some(name),
                 })
             }).collect();
-        return output::value(screen, format, &contexts);
+        return output::value(screen, &contexts);
     }
     if config.contexts.is_empty() {
         screen.note(
@@ -317,7 +314,7 @@ fn list(config: &Config, format: Format, screen: &Screen) -> Result<()> {
     screen.print(&render(screen, &["CURRENT", "NAME", "SERVER", "TENANT", "WORKSPACE", "TOKEN"], &rows))
 }
 
-fn show(overrides: &ContextOverrides, config: &Config, format: Format, screen: &Screen) -> Result<()> {
+fn show(overrides: &ContextOverrides, config: &Config, screen: &Screen) -> Result<()> {
     let settings = Settings::resolve(overrides, config, |name| std::env::var(name).ok())?;
     let token = match &settings.token {
         TokenSource::Environment(_) => "of REMPART_TOKEN".to_owned(),
@@ -327,10 +324,9 @@ fn show(overrides: &ContextOverrides, config: &Config, format: Format, screen: &
         TokenSource::Missing => "none".to_owned(),
     };
     let ca = settings.ca_file.as_ref().map(|path| path.display().to_string());
-    if format != Format::Table {
+    if !screen.shows_tables() {
         return output::value(
             screen,
-            format,
             &json!({
                 "context": settings.context, "server": settings.server, "caFile": ca, "token": token,
                 "tenant": settings.tenant, "workspace": settings.workspace,

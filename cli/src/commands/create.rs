@@ -10,7 +10,7 @@ use crate::args::WaitOptions;
 use crate::commands::launch::{find_image, storage_sku};
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, DryRunOption, name_beside};
@@ -160,7 +160,7 @@ impl Command {
     }
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let (kind, name, spec) = match command {
         Command::Workspace(NewWorkspace { name }) => (Kind::Workspace, name, json!({})),
         Command::Volume(NewVolume { name, size_gb, sku, image }) => {
@@ -172,7 +172,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
             }
             (Kind::BlockStorage, name, spec)
         }
-        Command::Network(new) => return network(session, format, new).await,
+        Command::Network(new) => return network(session, new).await,
         Command::PublicIp(NewPublicIp { name, ipv6, address }) => {
             let version = if *ipv6 || address.is_some_and(|address| address.is_ipv6()) {
                 IpVersion::V6
@@ -197,18 +197,18 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     };
     let urn = session.urn(kind, name)?;
     session.create(&urn, &json!({ "spec": spec })).await?;
-    wait_and_print(session, format, &urn).await
+    wait_and_print(session, &urn).await
 }
 
 /// Waits until a new resource is active, and prints it.
-async fn wait_and_print(session: &Session<'_>, format: Format, urn: &Urn) -> Result<()> {
+async fn wait_and_print(session: &Session<'_>, urn: &Urn) -> Result<()> {
     let wait_options = WaitOptions { no_wait: false, timeout: Some(60) };
     let view = wait::until(session, urn, Goal::Active, wait_options).await?;
     session.screen.note(&format!("Created {}.", full_name(urn)));
-    view.map_or(Ok(()), |view| output::one(session.screen, format, urn.kind(), &view))
+    view.map_or(Ok(()), |view| output::one(session.screen, urn.kind(), &view))
 }
 
-async fn network(session: &Session<'_>, format: Format, new: &NewNetwork) -> Result<()> {
+async fn network(session: &Session<'_>, new: &NewNetwork) -> Result<()> {
     let network = session.urn(Kind::Network, &new.name)?;
     let mut request = CreateNetwork::default();
     request.cidr = new.cidr.clone();
@@ -216,10 +216,10 @@ async fn network(session: &Session<'_>, format: Format, new: &NewNetwork) -> Res
         new.sku.as_deref().map(|sku| name_beside(session, &network, Kind::NetworkSku, sku)).transpose()?;
     let request = Workflow::CreateNetwork(request);
     if new.dry_run.dry_run {
-        return workflow::print_plan(session, format, &workflow::plan(session, &network, &request).await?);
+        return workflow::print_plan(session, &workflow::plan(session, &network, &request).await?);
     }
     workflow::execute(session, &network, &request).await?;
-    wait_and_print(session, format, &network).await?;
+    wait_and_print(session, &network).await?;
     session.screen.note(&format!("To use it: rempart run NAME --image IMAGE --network {}", network.name()));
     Ok(())
 }

@@ -12,7 +12,7 @@ use rempart_dependence::{
 };
 
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::screen::{Screen, sanitise};
 
 /// `dependence`
@@ -216,9 +216,9 @@ fn parse_row_filter(text: &str) -> Parsed<RowFilter> {
     Ok(RowFilter { rule: rule.to_owned(), key: key.to_owned() })
 }
 
-pub(crate) async fn run(args: &Dependence, format: Format, screen: &Screen) -> Result<()> {
+pub(crate) async fn run(args: &Dependence, screen: &Screen) -> Result<()> {
     let language = args.language.unwrap_or_else(system_language);
-    match execute(args.clone(), language, format, screen).await {
+    match execute(args.clone(), language, screen).await {
         // The caller would put an English "error:" in front.
         Err(failure) if language == Language::French && !failure.text.is_empty() => {
             screen.note(&format!("erreur : {}", failure.text));
@@ -228,7 +228,7 @@ pub(crate) async fn run(args: &Dependence, format: Format, screen: &Screen) -> R
     }
 }
 
-async fn execute(arguments: Dependence, language: Language, format: Format, screen: &Screen) -> Result<()> {
+async fn execute(arguments: Dependence, language: Language, screen: &Screen) -> Result<()> {
     let Dependence { command, files, page: page_at, terraform, unclassified, options: asked, .. } = arguments;
     let wrote = |path: &Path| {
         screen.note(&format!("{} {}", language.choose("wrote", "fichier créé :"), path.display()))
@@ -257,17 +257,17 @@ async fn execute(arguments: Dependence, language: Language, format: Format, scre
                 std::fs::write(&at, text).map_err(|error| failure(&unwritable(&at, &error), language))?;
                 wrote(&at);
             }
-            if format == Format::Table {
+            if screen.shows_tables() {
                 return screen.print(&terminal::render(&report, language));
             }
             report.warnings.iter().for_each(|warning| screen.note(&warning.line(language)));
-            output::value(screen, format, &report)
+            output::value(screen, &report)
         }
         Some(Command::Verify { report, files }) => {
             let verdict = run_blocking(screen, language, move || {
                 verify(&page::read(&report.display().to_string(), &text(&report)?)?, files)
             });
-            print_verdict(&verdict.await?, language, format, screen)
+            print_verdict(&verdict.await?, language, screen)
         }
         Some(Command::Rows { places, files, asked }) => {
             let print = move || rows(&asked.question(files)?, &places, &mut std::io::stdout().lock());
@@ -334,10 +334,10 @@ pub(crate) fn system_language() -> Language {
     Language::of_locale(&locale.into_iter().find(|value| !value.is_empty()).unwrap_or_default())
 }
 
-fn print_verdict(verdict: &Verdict, language: Language, format: Format, screen: &Screen) -> Result<()> {
+fn print_verdict(verdict: &Verdict, language: Language, screen: &Screen) -> Result<()> {
     const MAX_DIFFERENCES: usize = 20;
-    if format != Format::Table {
-        output::value(screen, format, verdict)?;
+    if !screen.shows_tables() {
+        output::value(screen, verdict)?;
     } else if verdict.same {
         let facts = match verdict.built_in_facts {
             true => language.choose("the built-in ones", "ceux intégrés à ce programme"),

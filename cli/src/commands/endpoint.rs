@@ -17,13 +17,13 @@ use serde_json::json;
 use crate::args::{Consent, WaitOptions};
 use crate::commands::resize::restarts;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::screen::Format;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::terminal::confirm;
 use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, DryRunOption, PendingWorkflow, name_beside};
-use crate::plumbing::{argument, input};
+use crate::plumbing::{argument, input, output};
 
 /// The name of an endpoint's first key.
 const FIRST_KEY: &str = "default";
@@ -180,7 +180,7 @@ impl Serve {
     }
 }
 
-pub(crate) async fn serve(session: &Session<'_>, format: Format, serve: &Serve) -> Result<()> {
+pub(crate) async fn serve(session: &Session<'_>, serve: &Serve) -> Result<()> {
     let urn = session.urn(Kind::ModelEndpoint, &serve.name)?;
     let mut request = serve.request(session, &urn).await?;
     let existing = session.find(&urn).await.ok().flatten();
@@ -188,7 +188,7 @@ pub(crate) async fn serve(session: &Session<'_>, format: Format, serve: &Serve) 
     request.api_key = key;
     let pending = PendingWorkflow::plan(session, &urn, Workflow::Serve(Box::new(request))).await?;
     if serve.dry_run.dry_run {
-        return workflow::print_plan(session, format, &pending.plan);
+        return workflow::print_plan(session, &pending.plan);
     }
     pending.note_caveats(session);
     if restarts(&pending.plan) {
@@ -196,10 +196,10 @@ pub(crate) async fn serve(session: &Session<'_>, format: Format, serve: &Serve) 
             .await?;
     }
     pending.execute(session, serve.consent, None).await?;
-    if let Some(secret) = secret.as_ref().filter(|_| format == Format::Table) {
+    if let Some(secret) = secret.as_ref().filter(|_| session.screen.shows_tables()) {
         session.screen.print(&format!("API key, shown only once: {secret}\n"))?;
     }
-    match secret.as_ref().filter(|_| format != Format::Table) {
+    match secret.as_ref().filter(|_| !session.screen.shows_tables()) {
         Some(secret) => session.screen.if_interrupted(format!(
             "Interrupted; the endpoint is being created in the background. API key, shown only once: {secret}"
         )),
@@ -212,14 +212,10 @@ pub(crate) async fn serve(session: &Session<'_>, format: Format, serve: &Serve) 
     // Even after a failure, this is the only chance to learn the key.
     let view = session.get(&urn).await;
     let waited = explain_outcome(&urn, waited, view.as_ref().ok().filter(|_| serve.awaits_rollout()));
-    match (format, secret) {
+    match (session.screen.format, secret) {
         (Format::Table, _) => waited.and_then(|()| print_usage(session, &urn, &view?)),
         (_, secret) => {
-            output::value(
-                session.screen,
-                format,
-                &json!({ "apiKey": secret, "endpoint": view.as_ref().ok() }),
-            )?;
+            output::value(session.screen, &json!({ "apiKey": secret, "endpoint": view.as_ref().ok() }))?;
             waited.and(view.map(drop))
         }
     }
@@ -227,7 +223,7 @@ pub(crate) async fn serve(session: &Session<'_>, format: Format, serve: &Serve) 
 
 /// Prints the endpoint, and the settings for a client.
 fn print_usage(session: &Session<'_>, urn: &Urn, view: &ResourceView) -> Result<()> {
-    output::one(session.screen, Format::Table, Kind::ModelEndpoint, view)?;
+    output::one(session.screen, Kind::ModelEndpoint, view)?;
     let status: ModelEndpointStatus =
         view.status_as().map_err(|error| wait::unreadable_status(view, &error))?;
     let Some(url) = status.url.as_deref().map(sanitise) else { return Ok(()) };
@@ -257,16 +253,16 @@ fn print_usage(session: &Session<'_>, urn: &Urn, view: &ResourceView) -> Result<
     Ok(())
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     match command {
         Command::Connect(arguments) => connect::run(session, arguments).await,
-        Command::Usage { name } => usage::show(session, format, name).await,
+        Command::Usage { name } => usage::show(session, name).await,
         Command::AddKey(KeyArgs { name, key, wait }) => {
             let (urn, (record, secret)) = (session.urn(Kind::ModelEndpoint, name)?, ApiKey::generate(key));
             workflow::execute(session, &urn, &Workflow::AddKey(record)).await?;
-            match format {
+            match session.screen.format {
                 Format::Table => session.screen.print(&format!("{secret}\n"))?,
-                _ => output::value(session.screen, format, &json!({ "name": key, "apiKey": secret }))?,
+                _ => output::value(session.screen, &json!({ "name": key, "apiKey": secret }))?,
             }
             session.screen.note("Store this key now: it cannot be shown again.");
             wait_for_keys(session, &urn, *wait, "The key is stored, and works once the endpoint runs").await

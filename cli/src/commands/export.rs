@@ -42,12 +42,12 @@ use crate::args::WaitOptions;
 use crate::commands::image::sha256;
 use crate::commands::import::is_same_sku;
 use crate::commands::resources::request_deletion;
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::quantity::bytes;
+use crate::plumbing::screen::Format;
 use crate::plumbing::session::{Session, full_name, referred};
 use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::{argument, output};
 pub(crate) use definitions::named_instance;
 pub(crate) use disk::hex;
 pub(crate) use instance::{BOOT, volumes as instance_volumes};
@@ -105,12 +105,7 @@ struct Exporter<'a> {
 }
 
 /// Exports `workspace` as given on the command line, or the whole tenant if it is `None`.
-pub(crate) async fn run(
-    session: &Session<'_>,
-    format: Format,
-    export: &Export,
-    workspace: Option<&str>,
-) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, export: &Export, workspace: Option<&str>) -> Result<()> {
     let snapshot = Mutex::default();
     let done = tokio::select! {
         done = Box::pin(export_all(session, export, workspace, &snapshot)) => done,
@@ -140,9 +135,9 @@ pub(crate) async fn run(
         }
     }
     let (manifest, refused) = done?;
-    match format {
+    match session.screen.format {
         Format::Table => session.screen.print(&readme::summary(&manifest, &export.directory)),
-        _ => output::value(session.screen, format, &manifest),
+        _ => output::value(session.screen, &manifest),
     }?;
     match refused {
         0 => unknown::check_none_missing(&manifest),

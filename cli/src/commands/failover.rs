@@ -7,9 +7,8 @@ use serde_json::{Value, json};
 
 use crate::commands::change::modify_if_different;
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::{argument, preflight};
+use crate::plumbing::{argument, output, preflight};
 
 /// Arguments of `set-failover`.
 #[derive(Debug, clap::Args)]
@@ -53,7 +52,7 @@ impl Priority {
     }
 }
 
-pub(crate) async fn set(session: &Session<'_>, format: Format, command: &SetFailover) -> Result<()> {
+pub(crate) async fn set(session: &Session<'_>, command: &SetFailover) -> Result<()> {
     let urns =
         command.names.iter().map(|name| session.urn(Kind::Instance, name)).collect::<Result<Vec<_>>>()?;
     preflight::check_exist(session, "change", &urns).await?;
@@ -71,9 +70,9 @@ pub(crate) async fn set(session: &Session<'_>, format: Format, command: &SetFail
         ));
     }
     match &views[..] {
-        _ if format == Format::Table => Ok(()),
-        [view] => output::one(session.screen, format, Kind::Instance, view),
-        views => output::list(session.screen, format, Kind::Instance, views),
+        _ if session.screen.shows_tables() => Ok(()),
+        [view] => output::one(session.screen, Kind::Instance, view),
+        views => output::list(session.screen, Kind::Instance, views),
     }
 }
 

@@ -8,7 +8,7 @@ use rempart_api::{Kind, Urn};
 
 use crate::args::Consent;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
@@ -147,17 +147,17 @@ async fn adopt(session: &Session<'_>, id: &str, host: Option<&str>, consent: &Co
     Ok(())
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     match command {
-        Command::Orphans(orphans) => run_orphans(session, format, orphans).await,
-        Command::Instances(args) => placements::instances(session, format, args).await,
-        Command::Pools => pools::list(session, format).await,
-        Command::Gpus => gpus::list(session, format).await,
-        Command::Find(args) => placements::find(session, format, args).await,
+        Command::Orphans(orphans) => run_orphans(session, orphans).await,
+        Command::Instances(args) => placements::instances(session, args).await,
+        Command::Pools => pools::list(session).await,
+        Command::Gpus => gpus::list(session).await,
+        Command::Find(args) => placements::find(session, args).await,
     }
 }
 
-async fn run_orphans(session: &Session<'_>, format: Format, orphans: &Orphans) -> Result<()> {
+async fn run_orphans(session: &Session<'_>, orphans: &Orphans) -> Result<()> {
     if let Some(id) = &orphans.adopt {
         adopt(session, id, orphans.named.as_deref(), &orphans.consent).await?;
     }
@@ -170,8 +170,8 @@ async fn run_orphans(session: &Session<'_>, format: Format, orphans: &Orphans) -
     }
     let found = session.client.orphans().await;
     let found = found.map_err(|error| Failure::of_call("list orphans", &error))?;
-    if format != Format::Table {
-        return output::value(session.screen, format, &found);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &found);
     }
     if found.items.is_empty() && found.blobs.items.is_empty() {
         session.screen.note("Hosts and controllers have reported no orphans.");

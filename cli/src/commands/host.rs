@@ -12,12 +12,12 @@ use rempart_api::{Kind, ResourceView};
 
 use crate::args::{Consent, WaitOptions};
 use crate::commands::resources::request_deletion;
-use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::screen::Format;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::terminal::confirm;
 use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::{argument, output};
 
 /// Subcommands of `host`.
 #[derive(Debug, Subcommand)]
@@ -84,14 +84,14 @@ when the host connects again.")]
     },
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let (name, action, outcome, question) = match command {
-        Command::Check(args) => return check::run(session, format, args).await,
-        Command::Drain(args) => return drain::run(session, format, args).await,
-        Command::Update(args) => return Box::pin(update::run(session, format, args)).await,
-        Command::Recover(args) => return Box::pin(failover::recover(session, format, args)).await,
-        Command::PowerOff(args) => return Box::pin(bmc::power_off(session, format, args)).await,
-        Command::SetBmc(args) => return Box::pin(bmc::set(session, format, args)).await,
+        Command::Check(args) => return check::run(session, args).await,
+        Command::Drain(args) => return drain::run(session, args).await,
+        Command::Update(args) => return Box::pin(update::run(session, args)).await,
+        Command::Recover(args) => return Box::pin(failover::recover(session, args)).await,
+        Command::PowerOff(args) => return Box::pin(bmc::power_off(session, args)).await,
+        Command::SetBmc(args) => return Box::pin(bmc::set(session, args)).await,
         Command::Fence { name, consent } => (
             name,
             "fence",
@@ -122,14 +122,14 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
             wait::until(session, &urn, Goal::Gone, *wait_options).await?;
             session.screen.note(&format!("{} {outcome}.", full_name(&urn)));
         }
-        return output::deleted(session.screen, format, &[urn], !wait_options.no_wait);
+        return output::deleted(session.screen, &[urn], !wait_options.no_wait);
     }
     let done = session.client.act(&urn, action).await;
     done.map_err(|error| session.failure(action, &urn, &error))?;
     session.screen.note(&format!("{} {outcome}.", full_name(&urn)));
-    match format {
+    match session.screen.format {
         Format::Table => Ok(()),
-        Format::Json | Format::Yaml => output::value(session.screen, format, &session.get(&urn).await?),
+        Format::Json | Format::Yaml => output::value(session.screen, &session.get(&urn).await?),
     }
 }
 

@@ -22,14 +22,13 @@ use crate::args::WaitOptions;
 use crate::commands::launch::storage_sku;
 use crate::commands::resources::request_deletion;
 use crate::commands::ssh::login;
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::input::check_local_path;
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::quantity::bytes;
 use crate::plumbing::screen::Screen;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::{argument, output};
 pub(crate) use convert::appliance_descriptor;
 use file::FileFormat;
 pub(crate) use file::{DiskFile, SourceFile};
@@ -145,12 +144,7 @@ pub(crate) fn open(screen: &Screen, upload: &Upload) -> Result<SourceFile> {
     Ok(source)
 }
 
-pub(crate) async fn run(
-    session: &Session<'_>,
-    format: Format,
-    upload: &Upload,
-    source: &SourceFile,
-) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, upload: &Upload, source: &SourceFile) -> Result<()> {
     session
         .screen
         .if_interrupted("Interrupted. Repeat the command to continue; a partial upload is sent again.");
@@ -159,7 +153,7 @@ pub(crate) async fn run(
         crate::commands::launch::check_workspace(session, &session.collection(Kind::BlockStorage)?).await?;
     }
     match brought? {
-        Some(view) => output::one(session.screen, format, Kind::Image, &view),
+        Some(view) => output::one(session.screen, Kind::Image, &view),
         None => Ok(()),
     }
 }

@@ -29,10 +29,9 @@ use serde_json::{Value, json};
 
 use crate::commands::export::manifest;
 use crate::commands::image;
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, Settings, full_name};
+use crate::plumbing::{argument, output};
 
 /// `import`
 #[derive(Debug, clap::Args)]
@@ -64,30 +63,25 @@ const SOURCE_ANNOTATION: &str = "rempart.import.of";
 const UNFINISHED: &str = "rempart.import.unfinished";
 
 /// Runs the import; `workspace` is the one given on the command line.
-pub(crate) async fn run(
-    session: &Session<'_>,
-    format: Format,
-    import: &Import,
-    workspace: Option<&str>,
-) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, import: &Import, workspace: Option<&str>) -> Result<()> {
     session
         .screen
         .if_interrupted("Interrupted. Resources created so far are kept; repeat the command to resume.");
     let result = if import.from.is_dir() {
-        from_directory(session, format, import, workspace).await?
+        from_directory(session, import, workspace).await?
     } else {
-        foreign::run(session, format, import).await?
+        foreign::run(session, import).await?
     };
-    if format == Format::Table {
+    if session.screen.shows_tables() {
         return Ok(());
     }
     let all = result.iter().map(|(urn, is_new)| json!({ "ref": urn.to_string(), "new": is_new }));
-    output::value(session.screen, format, &all.collect::<Vec<_>>())
+    output::value(session.screen, &all.collect::<Vec<_>>())
 }
 
 /// Prints a line of human-readable output; structured output is printed at the end.
-fn print_line(session: &Session<'_>, format: Format, text: &str) -> Result<()> {
-    if format == Format::Table {
+fn print_line(session: &Session<'_>, text: &str) -> Result<()> {
+    if session.screen.shows_tables() {
         return session.screen.print(text);
     }
     session.screen.note(text);
@@ -96,7 +90,6 @@ fn print_line(session: &Session<'_>, format: Format, text: &str) -> Result<()> {
 
 async fn from_directory(
     session: &Session<'_>,
-    format: Format,
     import: &Import,
     workspace: Option<&str>,
 ) -> Result<Vec<(Urn, bool)>> {
@@ -120,7 +113,7 @@ async fn from_directory(
         }
         session.screen.note(&format!("warning: {message}; only the workspaces in its manifest are imported"));
     }
-    directory::run(session, format, import, &manifest, workspace).await
+    directory::run(session, import, &manifest, workspace).await
 }
 
 fn within<'a>(session: &Session<'a>, workspace: &str) -> Session<'a> {

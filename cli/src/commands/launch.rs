@@ -18,15 +18,14 @@ use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
 
 use crate::args::WaitOptions;
-use crate::plumbing::addresses;
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::legacy::LegacyOptions;
 pub(crate) use crate::plumbing::legacy::connect;
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name, referred};
 use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, DryRunOption, name_beside};
+use crate::plumbing::{addresses, output};
 pub(crate) use catalogue::{find_image, find_sku, image_name, not_in_catalogue, storage_sku};
 pub(crate) use guest_files::{GuestFiles, missing_ssh_key};
 pub(crate) use network::NetworkOptions;
@@ -131,11 +130,11 @@ fn label(text: &str) -> Parsed<(String, String)> {
     Ok((key.to_owned(), value.to_owned()))
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, run: &Run, files: GuestFiles) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, run: &Run, files: GuestFiles) -> Result<()> {
     let instance = session.urn(Kind::Instance, &run.name)?;
     let launch = Workflow::Launch(Box::new(request(session, run, &instance, files).await?));
     if run.dry_run.dry_run {
-        return workflow::print_plan(session, format, &workflow::plan(session, &instance, &launch).await?);
+        return workflow::print_plan(session, &workflow::plan(session, &instance, &launch).await?);
     }
     session
         .screen
@@ -166,8 +165,8 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, run: &Run, files:
     if !run.no_start && !run.wait_options.no_wait {
         session.screen.note(&login_hint(&run.name, &view.spec, run.source.image.is_some()));
     }
-    addresses::add_for_table(session, format, Kind::Instance, std::slice::from_mut(&mut view)).await;
-    output::one(session.screen, format, Kind::Instance, &view)
+    addresses::add_for_table(session, Kind::Instance, std::slice::from_mut(&mut view)).await;
+    output::one(session.screen, Kind::Instance, &view)
 }
 
 async fn request(session: &Session<'_>, run: &Run, instance: &Urn, files: GuestFiles) -> Result<Launch> {

@@ -7,7 +7,7 @@ use rempart_api::{Kind, StringMap};
 
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::session::Session;
 use crate::plumbing::wait;
 use crate::plumbing::workflow::{self, DryRunOption};
@@ -122,7 +122,7 @@ pub(crate) struct MemberArgs {
     route: Option<String>,
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let mut request = ConfigureBalancer::default();
     let balancer = match command {
         Command::Create { balancer, members, settings } => {
@@ -180,11 +180,11 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     let (urn, request) =
         (session.urn(Kind::LoadBalancer, &balancer.name)?, Workflow::Configure(Box::new(request)));
     if balancer.dry_run.dry_run {
-        return workflow::print_plan(session, format, &workflow::plan(session, &urn, &request).await?);
+        return workflow::print_plan(session, &workflow::plan(session, &urn, &request).await?);
     }
     workflow::execute(session, &urn, &request).await?;
     let view = wait::for_service_host(session, &urn).await?;
-    output::one(session.screen, format, Kind::LoadBalancer, &view)?;
+    output::one(session.screen, Kind::LoadBalancer, &view)?;
     // A question would stall the scripts that run this command in a terminal.
     let conditions = view.status.as_ref().and_then(|status| status["conditions"].as_array());
     if offers_admission

@@ -16,10 +16,9 @@ use super::{context, web};
 use crate::plumbing::config::{Config, Context, Secret};
 use crate::plumbing::credential::TokenSource;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
-use crate::plumbing::quantity;
 use crate::plumbing::screen::{Screen, sanitise};
 use crate::plumbing::session::{ContextOverrides, Settings, absolute, check_server};
+use crate::plumbing::{output, quantity};
 
 /// The time for which polling continues while the server is unreachable.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -118,7 +117,6 @@ fn settings_of(context: &Context) -> Settings {
 pub(crate) async fn login(
     login: &Login,
     overrides: &ContextOverrides,
-    format: Format,
     path: &Path,
     screen: &Screen,
 ) -> Result<()> {
@@ -158,12 +156,11 @@ pub(crate) async fn login(
     screen
         .note(&format!("Signed in as {} for {lifetime}. The current context is {name}.", sanitise(&subject)));
     print_next_steps(screen, &name, &context, &tenants);
-    if format == Format::Table {
+    if screen.shows_tables() {
         return Ok(());
     }
     output::value(
         screen,
-        format,
         &json!({ "context": name, "subject": subject, "tenant": context.tenant, "expiresAt": expires_at }),
     )
 }
@@ -271,12 +268,7 @@ pub(super) async fn end_session(context: &Context) -> Result<()> {
     }
 }
 
-pub(crate) async fn logout(
-    overrides: &ContextOverrides,
-    format: Format,
-    path: &Path,
-    screen: &Screen,
-) -> Result<()> {
+pub(crate) async fn logout(overrides: &ContextOverrides, path: &Path, screen: &Screen) -> Result<()> {
     if env("REMPART_TOKEN").is_some() {
         screen.note("warning: REMPART_TOKEN is set, and commands will continue to use it; unset it");
     }
@@ -300,7 +292,7 @@ pub(crate) async fn logout(
     context.token = None;
     config.save(path)?;
     screen.note(&format!("Context {name} is signed out."));
-    if format == Format::Table { Ok(()) } else { output::value(screen, format, &json!({ "context": name })) }
+    output::for_scripts(screen, &json!({ "context": name }))
 }
 
 #[test]

@@ -6,14 +6,13 @@ use rempart_api::client::ClientError;
 use rempart_api::member::{InviteMember, TenantMember};
 
 use crate::args::Consent;
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::quantity::now_ms;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
 use crate::plumbing::terminal::confirm;
+use crate::plumbing::{argument, output};
 
 /// Subcommands of `member`.
 #[derive(Debug, Subcommand)]
@@ -51,12 +50,7 @@ The link is valid once, for seven days. The person creates an account with it, o
 }
 
 /// Runs a subcommand. `workspace` is the option `-w`, which limits an invitation too, so that it never grants more than was meant.
-pub(crate) async fn run(
-    session: &Session<'_>,
-    format: Format,
-    command: &Command,
-    workspace: Option<String>,
-) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command, workspace: Option<String>) -> Result<()> {
     let (scope, screen) = (session.collection(Kind::RoleAssignment)?, session.screen);
     let tenant = scope.tenant();
     let failed = |verb: &str, error: ClientError| {
@@ -71,7 +65,7 @@ pub(crate) async fn run(
             .map_err(|error| failed("list the members of", error))
     };
     match command {
-        Command::List if format != Format::Table => output::value(screen, format, &members().await?),
+        Command::List if !session.screen.shows_tables() => output::value(screen, &members().await?),
         Command::List => {
             let rows: Vec<_> = members().await?.into_iter().map(row).collect();
             screen.print(&render(screen, &["SUBJECT", "NAME", "STATE", "ROLES"], &rows))
@@ -97,8 +91,8 @@ pub(crate) async fn run(
                 .invite_member(tenant, &request)
                 .await
                 .map_err(|error| failed("invite to", error))?;
-            if format != Format::Table {
-                return output::value(screen, format, &invitation);
+            if !session.screen.shows_tables() {
+                return output::value(screen, &invitation);
             }
             screen.print(&invitation.link.url)?;
             screen.note(&format!("This link gives the role {role} in {scope}. Send it only to that person; it is valid once, for seven days."));
@@ -115,11 +109,7 @@ pub(crate) async fn run(
                 .await
                 .map_err(|error| failed("remove a member of", error))?;
             screen.note(&format!("{} no longer has a role in tenant {tenant}.", sanitise(&subject)));
-            if format == Format::Table {
-                Ok(())
-            } else {
-                output::value(screen, format, &serde_json::json!({ "removed": subject }))
-            }
+            output::for_scripts(screen, &serde_json::json!({ "removed": subject }))
         }
     }
 }

@@ -18,7 +18,7 @@ use uuid::Uuid;
 use crate::args::WaitOptions;
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::quantity::bytes;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
@@ -84,7 +84,7 @@ migration until the drain is requested again.")]
 }
 
 /// `migrate RESOURCE`
-pub(crate) async fn migrate(session: &Session<'_>, format: Format, args: &Migrate) -> Result<()> {
+pub(crate) async fn migrate(session: &Session<'_>, args: &Migrate) -> Result<()> {
     let (subject, resource) = match Uuid::try_parse(&args.resource) {
         // The name may be reused by the time the request arrives, so the UID is sent.
         Ok(uid) => (find_by_uid(session, uid).await?, uid.to_string()),
@@ -120,9 +120,8 @@ pub(crate) async fn migrate(session: &Session<'_>, format: Format, args: &Migrat
         let to = target.map(|host| sanitise(&format!(" to host {host}"))).unwrap_or_default();
         session.screen.note(&format!("{} can be migrated{to}. Nothing was changed.", full_name(&subject)));
         note_preview(session, &preview);
-        return print(
-            session,
-            format,
+        return output::for_scripts(
+            session.screen,
             &json!({ "ref": subject.to_string(), "spec": spec, "target": target, "preview": preview }),
         );
     }
@@ -140,7 +139,7 @@ pub(crate) async fn migrate(session: &Session<'_>, format: Format, args: &Migrat
     session.screen.note(&format!("Migrating {moving} {route} ({}).", mode(started.live)));
     if args.wait_options.no_wait {
         session.screen.note(&continues);
-        return output::one(session.screen, format, Kind::Migration, &view);
+        return output::one(session.screen, Kind::Migration, &view);
     }
     // A failure is reported before the clean-up, which may wait for the host that caused it.
     let is_over = |progress: &MigrationProgress| {
@@ -170,10 +169,10 @@ pub(crate) async fn migrate(session: &Session<'_>, format: Format, args: &Migrat
             .next(sanitise(&format!("For details: rempart explain instance {}", progress.subject))));
     }
     session.screen.note(&format!("Migrated {moving} {route}."));
-    print(session, format, &view)
+    output::for_scripts(session.screen, &view)
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let Command::Cancel { name, wait_options } = command;
     let urn = session.urn(Kind::Migration, name)?;
     let requested = session.client.act(&urn, "cancel").await;
@@ -181,7 +180,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     let name = full_name(&urn);
     if wait_options.no_wait {
         session.screen.note(&format!("Requested the cancellation of {name}."));
-        return print(session, format, &session.get(&urn).await?);
+        return output::for_scripts(session.screen, &session.get(&urn).await?);
     }
     session.screen.if_interrupted("Interrupted. The cancellation continues in the background");
     let is_over = |progress: &MigrationProgress| {
@@ -196,7 +195,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     }
     let subject = with_full_names(&progress.subject);
     session.screen.note(&sanitise(&format!("{name} has ended; {subject} stays on host {source}.")));
-    print(session, format, &view)
+    output::for_scripts(session.screen, &view)
 }
 
 /// Describes each move of a preview, and its warnings.
@@ -300,11 +299,6 @@ fn describe(progress: &MigrationProgress, explanation: Option<String>) -> String
 /// Returns the name of a migration's mode.
 pub(crate) fn mode(is_live: bool) -> &'static str {
     if is_live { "live" } else { "cold" }
-}
-
-/// Prints a result as JSON or YAML. In table format, the notes on standard error are enough.
-fn print(session: &Session<'_>, format: Format, result: &impl serde::Serialize) -> Result<()> {
-    if format == Format::Table { Ok(()) } else { output::value(session.screen, format, result) }
 }
 
 #[cfg(test)]

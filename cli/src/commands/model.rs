@@ -19,7 +19,7 @@ use crate::commands::image::sha256_of_parts;
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::input;
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::wait::{self, Goal};
 
@@ -102,7 +102,7 @@ impl FileChoice {
     }
 }
 
-pub(crate) async fn pull(session: &Session<'_>, format: Format, pull: &Pull) -> Result<()> {
+pub(crate) async fn pull(session: &Session<'_>, pull: &Pull) -> Result<()> {
     let repository =
         pull.repository.as_deref().or(suggestions::repository_of(&pull.name)).ok_or_else(|| {
             Failure::usage(format!("{:?} is not a suggested model (rempart model suggest)", pull.name))
@@ -129,10 +129,10 @@ pub(crate) async fn pull(session: &Session<'_>, format: Format, pull: &Pull) -> 
             return Err(failure);
         }
     }
-    output::one(session.screen, format, Kind::Model, &session.get(&urn).await?)
+    output::one(session.screen, Kind::Model, &session.get(&urn).await?)
 }
 
-pub(crate) async fn upload(session: &Session<'_>, format: Format, upload: &Upload) -> Result<()> {
+pub(crate) async fn upload(session: &Session<'_>, upload: &Upload) -> Result<()> {
     let urn = session.urn(Kind::Model, &upload.name)?;
     let parts = files::find_parts(&upload.path, upload.choice.file.as_deref())?;
     let (file, size) = files::concatenate(&parts).await?;
@@ -163,7 +163,7 @@ pub(crate) async fn upload(session: &Session<'_>, format: Format, upload: &Uploa
         }
         return Err(session.failure("upload", &urn, &error));
     }
-    output::one(session.screen, format, Kind::Model, &session.get(&urn).await?)
+    output::one(session.screen, Kind::Model, &session.get(&urn).await?)
 }
 
 /// Creates the model and returns `true`, or continues with the same model from an earlier run.

@@ -5,7 +5,7 @@ use rempart_api::workflow::{CreateNatGateway, Workflow};
 
 use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::session::Session;
 use crate::plumbing::wait;
 use crate::plumbing::workflow::{self, DryRunOption};
@@ -44,7 +44,7 @@ rempart nat-gateway delete restores that route.")]
     },
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let Command::Create { name, subnets, no_routes, public_ip, security_group, zone, dry_run } = command;
     let mut request = CreateNatGateway::default();
     (request.network, request.zone) = (session.settings.network.clone(), zone.clone());
@@ -52,8 +52,8 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     request.subnets = (*no_routes || !subnets.is_empty()).then(|| subnets.clone());
     let (urn, request) = (session.urn(Kind::NatGateway, name)?, Workflow::CreateNatGateway(request));
     if dry_run.dry_run {
-        return workflow::print_plan(session, format, &workflow::plan(session, &urn, &request).await?);
+        return workflow::print_plan(session, &workflow::plan(session, &urn, &request).await?);
     }
     workflow::execute(session, &urn, &request).await?;
-    output::one(session.screen, format, Kind::NatGateway, &wait::for_service_host(session, &urn).await?)
+    output::one(session.screen, Kind::NatGateway, &wait::for_service_host(session, &urn).await?)
 }

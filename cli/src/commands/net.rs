@@ -6,10 +6,9 @@ use rempart_api::Kind;
 use rempart_api::network::Protocol;
 use rempart_api::trace::{Connection, Trace as Found, name_in_path};
 
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::Session;
+use crate::plumbing::{argument, output};
 
 /// Subcommands of `net`.
 #[derive(Debug, clap::Subcommand)]
@@ -58,11 +57,11 @@ enum Transport {
     Icmp,
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let trace = match command {
         Command::Trace(trace) => trace,
-        Command::AllowSmtp(args) => return policy::allow_smtp(session, format, args).await,
-        Command::Policy(args) => return policy::run(session, format, args).await,
+        Command::AllowSmtp(args) => return policy::allow_smtp(session, args).await,
+        Command::Policy(args) => return policy::run(session, args).await,
     };
     let protocol = match trace.protocol {
         Transport::Tcp => Protocol::Tcp,
@@ -73,10 +72,10 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     let from = session.urn(Kind::Instance, &name_in_path(instance))?;
     let found = session.client.trace(&from, &connection).await;
     let found = found.map_err(|error| session.failure("trace a connection from", &from, &error))?;
-    if format == Format::Table {
+    if session.screen.shows_tables() {
         session.screen.print(&format_trace(&found))?;
     } else {
-        output::value(session.screen, format, &found)?;
+        output::value(session.screen, &found)?;
     }
     // The result has already been printed.
     if found.passes { Ok(()) } else { Err(Failure::new(Exit::Refused, "")) }

@@ -6,7 +6,6 @@ use rempart_api::workflow::{AttachNic, ChangeAction, DetachNic, Workflow};
 use crate::args::WaitOptions;
 use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::Format;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, DryRunOption};
@@ -60,7 +59,7 @@ pub(crate) struct InstanceArgs {
     wait_options: WaitOptions,
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let (args, nic, request, outcome) = match command {
         Command::Attach { instance, nic, security_groups, public_ip } => {
             let mut attach = AttachNic::default();
@@ -78,7 +77,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     };
     let instance = session.urn(Kind::Instance, &args.instance)?;
     if args.dry_run.dry_run {
-        return workflow::print_plan(session, format, &workflow::plan(session, &instance, &request).await?);
+        return workflow::print_plan(session, &workflow::plan(session, &instance, &request).await?);
     }
     let plan = workflow::execute(session, &instance, &request).await?;
     let created = plan.resources(ChangeAction::Create).find(|urn| urn.kind() == Kind::Nic).cloned();
@@ -91,5 +90,5 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
         wait::until(session, &instance, Goal::Active, args.wait_options).await?;
         session.screen.note(&format!("{nic} is {outcome} {}.", full_name(&instance)));
     }
-    workflow::print_instance(session, format, &instance).await
+    workflow::print_instance(session, &instance).await
 }

@@ -9,7 +9,7 @@ use crate::args::{Consent, WaitOptions};
 use crate::commands::resources::{confirm_deletions, note_submitted, plan_deletions, wait_for_deletions};
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::preflight;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::wait::{self, Goal};
@@ -76,12 +76,7 @@ pub(crate) async fn request_action(session: &Session<'_>, urn: &Urn, action: &In
     session.client.act(urn, name).await.map_err(|error| session.failure(name, urn, &error))
 }
 
-pub(crate) async fn run(
-    session: &Session<'_>,
-    format: Format,
-    action: &InstanceAction,
-    power: &Power,
-) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, action: &InstanceAction, power: &Power) -> Result<()> {
     let name = action.name();
     let urns =
         power.names.iter().map(|name| session.urn(Kind::Instance, name)).collect::<Result<Vec<_>>>()?;
@@ -95,7 +90,7 @@ pub(crate) async fn run(
         for urn in &urns {
             session.screen.note(&format!("{}: {name} requested.", full_name(urn)));
         }
-        return show(session, format, &urns).await;
+        return show(session, &urns).await;
     }
     let wanted = if *action == InstanceAction::Stop { PowerState::Off } else { PowerState::On };
     session.screen.if_interrupted(format!("Interrupted; the {name} continues in the background."));
@@ -104,7 +99,7 @@ pub(crate) async fn run(
         let word = if wanted == PowerState::On { "on" } else { "off" };
         session.screen.note(&format!("{} is {word}.", full_name(urn)));
     }
-    show(session, format, &urns).await
+    show(session, &urns).await
 }
 
 /// Arguments of `upgrade-hardware`.
@@ -115,11 +110,7 @@ pub(crate) struct UpgradeHardware {
     names: Vec<String>,
 }
 
-pub(crate) async fn upgrade_hardware(
-    session: &Session<'_>,
-    format: Format,
-    upgrade: &UpgradeHardware,
-) -> Result<()> {
+pub(crate) async fn upgrade_hardware(session: &Session<'_>, upgrade: &UpgradeHardware) -> Result<()> {
     let action = InstanceAction::UpgradeHardware;
     let urns =
         upgrade.names.iter().map(|name| session.urn(Kind::Instance, name)).collect::<Result<Vec<_>>>()?;
@@ -129,12 +120,12 @@ pub(crate) async fn upgrade_hardware(
         response.map_err(|failure| note_submitted(failure, "hardware upgrade", &urns[..done]))?;
         session.screen.note(&format!("{} will use the newest hardware from its next start.", full_name(urn)));
     }
-    show(session, format, &urns).await
+    show(session, &urns).await
 }
 
 /// Prints the instances as JSON or YAML, in the same form as `get`.
-async fn show(session: &Session<'_>, format: Format, urns: &[Urn]) -> Result<()> {
-    if format == Format::Table {
+async fn show(session: &Session<'_>, urns: &[Urn]) -> Result<()> {
+    if session.screen.shows_tables() {
         return Ok(());
     }
     let mut views = Vec::new();
@@ -142,12 +133,12 @@ async fn show(session: &Session<'_>, format: Format, urns: &[Urn]) -> Result<()>
         views.push(session.get(urn).await?);
     }
     match &views[..] {
-        [view] => output::one(session.screen, format, Kind::Instance, view),
-        views => output::list(session.screen, format, Kind::Instance, views),
+        [view] => output::one(session.screen, Kind::Instance, view),
+        views => output::list(session.screen, Kind::Instance, views),
     }
 }
 
-pub(crate) async fn remove(session: &Session<'_>, format: Format, remove: &Remove) -> Result<()> {
+pub(crate) async fn remove(session: &Session<'_>, remove: &Remove) -> Result<()> {
     let names = [&remove.name].into_iter().chain(&remove.more);
     let instances = names.map(|name| session.urn(Kind::Instance, name)).collect::<Result<Vec<_>>>()?;
     let mut delete = Delete::default();
@@ -164,11 +155,11 @@ pub(crate) async fn remove(session: &Session<'_>, format: Format, remove: &Remov
         }
     }
     if remove.dry_run.dry_run {
-        return workflow::print_plans(session, format, &pending);
+        return workflow::print_plans(session, &pending);
     }
     let deleted = confirm_deletions(session, &pending, remove.consent).await?;
     wait_for_deletions(session, &deleted, remove.wait_options).await?;
-    output::deleted(session.screen, format, &deleted, !remove.wait_options.no_wait)
+    output::deleted(session.screen, &deleted, !remove.wait_options.no_wait)
 }
 
 /// Returns whether an instance is running.

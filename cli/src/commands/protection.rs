@@ -7,7 +7,7 @@ use crate::commands::change::modify_if_different;
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::kinds::{KindName, plural};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::preflight;
 use crate::plumbing::session::{Session, full_name};
 
@@ -41,7 +41,7 @@ impl Protection {
 }
 
 /// Turns deletion protection on or off. Other extensions are kept.
-pub(crate) async fn set(session: &Session<'_>, format: Format, command: &Protection, on: bool) -> Result<()> {
+pub(crate) async fn set(session: &Session<'_>, command: &Protection, on: bool) -> Result<()> {
     let kind = command.kind.0;
     let urns = command.args.names.iter().map(|name| session.urn(kind, name)).collect::<Result<Vec<_>>>()?;
     let (verb, value) = if on { ("protect", ON) } else { ("unprotect", "off") };
@@ -61,8 +61,8 @@ pub(crate) async fn set(session: &Session<'_>, format: Format, command: &Protect
         views.push(view);
     }
     match &views[..] {
-        _ if format == Format::Table => Ok(()),
-        [view] => output::one(session.screen, format, kind, view),
-        views => output::list(session.screen, format, kind, views),
+        _ if session.screen.shows_tables() => Ok(()),
+        [view] => output::one(session.screen, kind, view),
+        views => output::list(session.screen, kind, views),
     }
 }

@@ -3,11 +3,10 @@
 use rempart_api::workflow::{MoveAddress, Workflow};
 use rempart_api::{Kind, Urn};
 
-use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::workflow::{self, DryRunOption};
+use crate::plumbing::{argument, output};
 
 /// Subcommands of `public-ip`.
 #[derive(Debug, clap::Subcommand)]
@@ -57,7 +56,7 @@ pub(crate) struct Destination {
     nic: Option<String>,
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let mut request = MoveAddress::default();
     let args = match command {
         Command::Move { address, destination } => {
@@ -70,11 +69,11 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     let outcome = describe_outcome(&address, &request);
     let request = Workflow::Move(request);
     if args.dry_run.dry_run {
-        return workflow::print_plan(session, format, &workflow::plan(session, &address, &request).await?);
+        return workflow::print_plan(session, &workflow::plan(session, &address, &request).await?);
     }
     workflow::execute(session, &address, &request).await?;
     session.screen.note(&format!("{} is {outcome}.", full_name(&address)));
-    output::one(session.screen, format, Kind::PublicIp, &session.get(&address).await?)
+    output::one(session.screen, Kind::PublicIp, &session.get(&address).await?)
 }
 
 fn describe_outcome(address: &Urn, request: &MoveAddress) -> String {

@@ -14,7 +14,6 @@ use crate::commands::power::request_action;
 use crate::commands::resize::{restarts, wait_for_change};
 use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::Format;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::terminal::confirm;
 use crate::plumbing::wait::{self, Goal};
@@ -39,7 +38,7 @@ pub(crate) struct Reinitialize {
     wait_options: WaitOptions,
 }
 
-pub(crate) async fn reinitialize(session: &Session<'_>, format: Format, args: &Reinitialize) -> Result<()> {
+pub(crate) async fn reinitialize(session: &Session<'_>, args: &Reinitialize) -> Result<()> {
     let urn = session.urn(Kind::Instance, &args.name)?;
     request_action(session, &urn, &InstanceAction::Reinitialize).await?;
     if args.restart {
@@ -52,7 +51,7 @@ pub(crate) async fn reinitialize(session: &Session<'_>, format: Format, args: &R
         let goal = if args.restart { Goal::Power(PowerState::On) } else { Goal::Active };
         wait::until(session, &urn, goal, args.wait_options).await?;
     }
-    workflow::print_instance(session, format, &urn).await
+    workflow::print_instance(session, &urn).await
 }
 
 /// Arguments of `rebuild`.
@@ -85,12 +84,7 @@ pub(crate) struct Rebuild {
     timeout: Option<u64>,
 }
 
-pub(crate) async fn run(
-    session: &Session<'_>,
-    format: Format,
-    rebuild: &Rebuild,
-    files: GuestFiles,
-) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, rebuild: &Rebuild, files: GuestFiles) -> Result<()> {
     let urn = session.urn(Kind::Instance, &rebuild.name)?;
     let mut request = api::Rebuild::default();
     request.image = image_name(session, &urn, rebuild.image.as_deref()).await?;
@@ -99,7 +93,7 @@ pub(crate) async fn run(
     request.user_data = files.user_data;
     let pending = PendingWorkflow::plan(session, &urn, Workflow::Rebuild(request)).await?;
     if rebuild.dry_run.dry_run {
-        return workflow::print_plan(session, format, &pending.plan);
+        return workflow::print_plan(session, &pending.plan);
     }
     pending.note_caveats(session);
     let name = full_name(&urn);
@@ -119,5 +113,5 @@ pub(crate) async fn run(
             "The old boot volume was not deleted. To delete it later: rempart delete volume {name}"
         ));
     }
-    workflow::print_instance(session, format, &urn).await
+    workflow::print_instance(session, &urn).await
 }

@@ -7,7 +7,6 @@ use crate::args::{Consent, WaitOptions};
 use crate::commands::power::is_on;
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::Format;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::terminal::confirm;
 use crate::plumbing::wait::{self, Goal};
@@ -36,7 +35,7 @@ pub(crate) struct Resize {
     timeout: Option<u64>,
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, resize: &Resize) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, resize: &Resize) -> Result<()> {
     let urn = session.urn(Kind::Instance, &resize.name)?;
     let mut request = api::Resize::default();
     request.sku = name_beside(session, &urn, Kind::InstanceSku, &resize.sku)?;
@@ -44,7 +43,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, resize: &Resize) 
         format!("Shut {} down to resize it to {}, and start it again?", full_name(&urn), request.sku);
     let pending = PendingWorkflow::plan(session, &urn, Workflow::Resize(request)).await?;
     if resize.dry_run.dry_run {
-        return workflow::print_plan(session, format, &pending.plan);
+        return workflow::print_plan(session, &pending.plan);
     }
     pending.note_caveats(session);
     if restarts(&pending.plan) {
@@ -52,7 +51,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, resize: &Resize) 
     }
     let plan = pending.execute(session, resize.consent, resize.timeout).await?;
     wait_for_change(session, &urn, "resize", &plan, resize.timeout).await?;
-    workflow::print_instance(session, format, &urn).await
+    workflow::print_instance(session, &urn).await
 }
 
 /// Returns whether a plan shuts the guest down and starts it again.

@@ -11,7 +11,7 @@ use crate::plumbing::addresses;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::kinds::{plural, word};
 use crate::plumbing::listing::ListOptions;
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::preflight;
 use crate::plumbing::quantity::{age, now_ms};
 use crate::plumbing::screen::sanitise;
@@ -23,15 +23,14 @@ use crate::plumbing::workflow::{self, DryRunOption, PendingWorkflow};
 /// `list KIND`
 pub(crate) async fn list(
     session: &Session<'_>,
-    format: Format,
     kind: Kind,
     selector: Option<&str>,
     listing: &ListOptions,
 ) -> Result<()> {
     let mut views = listing.read(session, kind, selector).await?;
     listing.order(kind, &mut views)?;
-    addresses::add_for_table(session, format, kind, &mut views).await;
-    if views.is_empty() && format == Format::Table {
+    addresses::add_for_table(session, kind, &mut views).await;
+    if views.is_empty() && session.screen.shows_tables() {
         let shared = match kind {
             Kind::Image => "; for shared images: rempart list images -t public",
             _ => "",
@@ -40,22 +39,22 @@ pub(crate) async fn list(
         session.screen.note(&format!("No {}{label_note} found{shared}.", plural(kind)));
         return Ok(());
     }
-    output::list_across(session.screen, format, kind, (&views, listing.all_workspaces))
+    output::list_across(session.screen, kind, (&views, listing.all_workspaces))
 }
 
 /// `get KIND [NAME]...`
-pub(crate) async fn get(session: &Session<'_>, format: Format, get: &Get) -> Result<()> {
+pub(crate) async fn get(session: &Session<'_>, get: &Get) -> Result<()> {
     let (kind, get) = (get.kind.0, &get.args);
     match &get.names[..] {
-        [] => list(session, format, kind, get.selector.as_deref(), &get.listing).await,
+        [] => list(session, kind, get.selector.as_deref(), &get.listing).await,
         _ if get.listing.all_workspaces => {
             Err(Failure::usage("a name cannot be combined with --all-workspaces")
                 .next("Specify its workspace with -w WORKSPACE"))
         }
         [name] => {
             let mut view = session.get(&session.urn(kind, name)?).await?;
-            addresses::add_for_table(session, format, kind, std::slice::from_mut(&mut view)).await;
-            output::one(session.screen, format, kind, &view)
+            addresses::add_for_table(session, kind, std::slice::from_mut(&mut view)).await;
+            output::one(session.screen, kind, &view)
         }
         names => {
             let mut views = Vec::new();
@@ -63,19 +62,19 @@ pub(crate) async fn get(session: &Session<'_>, format: Format, get: &Get) -> Res
                 views.push(session.get(&session.urn(kind, name)?).await?);
             }
             get.listing.order(kind, &mut views)?;
-            addresses::add_for_table(session, format, kind, &mut views).await;
-            output::list(session.screen, format, kind, &views)
+            addresses::add_for_table(session, kind, &mut views).await;
+            output::list(session.screen, kind, &views)
         }
     }
 }
 
 /// `explain KIND NAME`: shows the server's account of the current step, its deadline, the next step, and the state history.
-pub(crate) async fn explain(session: &Session<'_>, format: Format, explain: &Explain) -> Result<()> {
+pub(crate) async fn explain(session: &Session<'_>, explain: &Explain) -> Result<()> {
     let urn = session.urn(explain.kind.0, &explain.args.name)?;
     let explanation =
         session.client.explain(&urn).await.map_err(|error| session.failure("explain", &urn, &error))?;
-    if format != Format::Table {
-        return output::value(session.screen, format, &explanation);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &explanation);
     }
     let mut text = format_explanation(&full_name(&urn), &explanation, now_ms());
     // The message names only the first few, and gives way to a more urgent one.
@@ -181,7 +180,7 @@ impl Delete {
 }
 
 /// `delete KIND NAME...`
-pub(crate) async fn delete(session: &Session<'_>, format: Format, delete: &Delete) -> Result<()> {
+pub(crate) async fn delete(session: &Session<'_>, delete: &Delete) -> Result<()> {
     let (kind, delete) = (delete.kind.0, &delete.args);
     let DryRunOption { dry_run } = delete.dry_run;
     let mut urns = delete.names.iter().map(|name| session.urn(kind, name)).collect::<Result<Vec<_>>>()?;
@@ -197,7 +196,7 @@ pub(crate) async fn delete(session: &Session<'_>, format: Format, delete: &Delet
     let deleted = if has_parts {
         let pending = plan_deletions(session, &urns, &api::Delete::default()).await?;
         if dry_run {
-            return workflow::print_plans(session, format, &pending);
+            return workflow::print_plans(session, &pending);
         }
         confirm_deletions(session, &pending, delete.consent).await?
     } else {
@@ -209,7 +208,7 @@ pub(crate) async fn delete(session: &Session<'_>, format: Format, delete: &Delet
     if kind != Kind::Workspace {
         urns = deleted;
     }
-    output::deleted(session.screen, format, &urns, !delete.wait_options.no_wait)
+    output::deleted(session.screen, &urns, !delete.wait_options.no_wait)
 }
 
 /// Asks for confirmation, and requests the deletion of resources without parts.

@@ -4,12 +4,11 @@ use rempart_api::workflow::{EditRoutes, NewRoute, Workflow};
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::Value;
 
-use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{self, Cell};
 use crate::plumbing::workflow::{self, DryRunOption};
+use crate::plumbing::{argument, output};
 
 /// The subcommands of `network` for routes.
 #[derive(Debug, clap::Subcommand)]
@@ -57,9 +56,9 @@ pub(crate) struct RouteArgs {
     dry_run: DryRunOption,
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let (route, via, removes) = match command {
-        Command::Routes { name } => return list(session, format, &session.urn(Kind::Network, name)?).await,
+        Command::Routes { name } => return list(session, &session.urn(Kind::Network, name)?).await,
         Command::AddRoute { route, via, replace } => (route, Some(via), *replace),
         Command::RemoveRoute(route) => (route, None, true),
     };
@@ -73,13 +72,13 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     }
     let (network, request) = (session.urn(Kind::Network, &route.name)?, Workflow::EditRoutes(request));
     if route.dry_run.dry_run {
-        return workflow::print_plan(session, format, &workflow::plan(session, &network, &request).await?);
+        return workflow::print_plan(session, &workflow::plan(session, &network, &request).await?);
     }
     workflow::execute(session, &network, &request).await?;
-    list(session, format, &network).await
+    list(session, &network).await
 }
 
-async fn list(session: &Session<'_>, format: Format, network: &Urn) -> Result<()> {
+async fn list(session: &Session<'_>, network: &Urn) -> Result<()> {
     // An unknown network must not look like one without routes.
     session.get(network).await?;
     let tables = session
@@ -91,8 +90,8 @@ async fn list(session: &Session<'_>, format: Format, network: &Urn) -> Result<()
             "",
         ))
         .await?;
-    if format != Format::Table {
-        return output::list(session.screen, format, Kind::RouteTable, &tables);
+    if !session.screen.shows_tables() {
+        return output::list(session.screen, Kind::RouteTable, &tables);
     }
     let rows: Vec<Vec<Cell>> = tables.iter().flat_map(rows).collect();
     session.screen.print(&table::render(

@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 use crate::commands::change::modify_if_different;
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
+use crate::plumbing::screen::Format;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::table::{self, Cell};
 use rule::Rule;
@@ -130,28 +131,28 @@ enum Removal {
     Shared(Urn),
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     match command {
-        Command::Rules { group } => list(session, format, group).await,
-        Command::AddRule(add) => add_rules(session, format, add).await,
-        Command::RemoveRule(remove) => remove_rules(session, format, remove).await,
+        Command::Rules { group } => list(session, group).await,
+        Command::AddRule(add) => add_rules(session, add).await,
+        Command::RemoveRule(remove) => remove_rules(session, remove).await,
     }
 }
 
-async fn list(session: &Session<'_>, format: Format, name: &str) -> Result<()> {
+async fn list(session: &Session<'_>, name: &str) -> Result<()> {
     let group = session.urn(Kind::SecurityGroup, name)?;
     let view = session.get(&group).await?;
     let rules = effective_rules(&view).ok_or_else(|| {
         Failure::failed(format!("this server is too old to list the rules of {}", full_name(&group)))
             .next(format!("To see them: rempart get security-group {name} -o yaml"))
     })?;
-    match format {
+    match session.screen.format {
         Format::Table => session.screen.print(&rule_table(session, &group, &view, &rules)),
-        _ => output::value(session.screen, format, &rules),
+        _ => output::value(session.screen, &rules),
     }
 }
 
-async fn add_rules(session: &Session<'_>, format: Format, add: &AddRule) -> Result<()> {
+async fn add_rules(session: &Session<'_>, add: &AddRule) -> Result<()> {
     let group = session.urn(Kind::SecurityGroup, &add.group)?;
     let change = |body: &mut Value| {
         let mut rules = items(&body["spec"]["rules"]).to_vec();
@@ -175,10 +176,10 @@ async fn add_rules(session: &Session<'_>, format: Format, add: &AddRule) -> Resu
     };
     let (notes, view) = modify_if_different(session, &group, change).await?;
     notes.iter().for_each(|note| session.screen.note(note));
-    print_group(session, format, &group, &view)
+    print_group(session, &group, &view)
 }
 
-async fn remove_rules(session: &Session<'_>, format: Format, remove: &RemoveRule) -> Result<()> {
+async fn remove_rules(session: &Session<'_>, remove: &RemoveRule) -> Result<()> {
     let group = session.urn(Kind::SecurityGroup, &remove.group)?;
     let before = session.get(&group).await?;
     let (mut removals, mut numbers) = (Vec::new(), Vec::new());
@@ -214,7 +215,7 @@ async fn remove_rules(session: &Session<'_>, format: Format, remove: &RemoveRule
             "warning: no outbound rule remains, so members can open connections only if another of their groups allows it",
         );
     }
-    print_group(session, format, &group, &view)
+    print_group(session, &group, &view)
 }
 
 fn find_by_number(group: &Urn, view: &ResourceView, number: usize) -> Option<Removal> {
@@ -264,11 +265,11 @@ fn missing_rule(session: &Session<'_>, group: &Urn, view: &ResourceView, name: &
 }
 
 /// Prints a changed group: its rules as a table, or the whole resource.
-fn print_group(session: &Session<'_>, format: Format, group: &Urn, view: &ResourceView) -> Result<()> {
-    match (format, effective_rules(view)) {
+fn print_group(session: &Session<'_>, group: &Urn, view: &ResourceView) -> Result<()> {
+    match (session.screen.format, effective_rules(view)) {
         (Format::Table, Some(rules)) => session.screen.print(&rule_table(session, group, view, &rules)),
         (Format::Table, None) => Ok(()),
-        _ => output::one(session.screen, format, Kind::SecurityGroup, view),
+        _ => output::one(session.screen, Kind::SecurityGroup, view),
     }
 }
 

@@ -5,7 +5,7 @@ use rempart_api::session::{SessionClient, SessionInfo};
 use uuid::Uuid;
 
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::quantity::{age, now_ms};
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
@@ -32,9 +32,9 @@ fn parse_id(text: &str) -> std::result::Result<Uuid, &'static str> {
     text.parse().map_err(|_| "expected a whole ID, as rempart session list shows it")
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let (ended, note) = match command {
-        Command::List => return list(session, format).await,
+        Command::List => return list(session).await,
         Command::End { id: Some(id), .. } => {
             (session.client.end_session(*id).await, "The session has ended.")
         }
@@ -44,18 +44,14 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     };
     ended.map_err(|error| session.failed("end the session", &error))?;
     session.screen.note(note);
-    if format == Format::Table {
-        Ok(())
-    } else {
-        output::value(session.screen, format, &serde_json::json!({ "ended": true }))
-    }
+    output::for_scripts(session.screen, &serde_json::json!({ "ended": true }))
 }
 
-async fn list(session: &Session<'_>, format: Format) -> Result<()> {
+async fn list(session: &Session<'_>) -> Result<()> {
     let sessions =
         session.client.sessions().await.map_err(|error| session.failed("list your sessions", &error))?.items;
-    if format != Format::Table {
-        return output::value(session.screen, format, &sessions);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &sessions);
     }
     let row = |SessionInfo { id, spec, created_at, current }: SessionInfo| -> Vec<Cell> {
         vec![

@@ -9,12 +9,11 @@ use serde_json::{Value, json};
 use crate::args::{Consent, WaitOptions};
 use crate::commands::export::instance_volumes;
 use crate::commands::launch::storage_sku;
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name, referred};
 use crate::plumbing::terminal::confirm;
 use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::{argument, output};
 
 /// Subcommands of `snapshot`.
 #[derive(Debug, clap::Subcommand)]
@@ -93,28 +92,28 @@ pub(crate) struct NewVolume {
     sku: Option<String>,
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     match command {
-        Command::Create(create) => self::create(session, format, create).await,
-        Command::Restore(restore) => self::restore(session, format, restore).await,
-        Command::Image(new) => image::run(session, format, new).await,
-        Command::Copy(copy) => self::copy(session, format, copy).await,
+        Command::Create(create) => self::create(session, create).await,
+        Command::Restore(restore) => self::restore(session, restore).await,
+        Command::Image(new) => image::run(session, new).await,
+        Command::Copy(copy) => self::copy(session, copy).await,
     }
 }
 
-async fn create(session: &Session<'_>, format: Format, create: &Create) -> Result<()> {
+async fn create(session: &Session<'_>, create: &Create) -> Result<()> {
     let snapshot = session.urn(Kind::Snapshot, &create.name)?;
     let (field, source) = source(session, create.instance.as_deref(), create.volume.as_deref())?;
     let spec = json!({ field: Reference::to_urn(&source), "quiesce": create.quiesce });
     let view = session.create(&snapshot, &json!({ "spec": spec })).await?;
     if create.wait_options.no_wait {
         session.screen.note(&format!("Creating {}.", full_name(&snapshot)));
-        return show(session, format, Kind::Snapshot, &view);
+        return show(session, Kind::Snapshot, &view);
     }
     session.screen.if_interrupted("Interrupted; the snapshot continues in the background.");
     let view = wait::until(session, &snapshot, Goal::Active, create.wait_options).await?.unwrap_or(view);
     session.screen.note(&format!("{} is ready.", full_name(&snapshot)));
-    show(session, format, Kind::Snapshot, &view)
+    show(session, Kind::Snapshot, &view)
 }
 
 /// Returns the spec field and the URN of the source of a snapshot or backup.
@@ -130,7 +129,7 @@ pub(crate) fn source(
     }
 }
 
-async fn restore(session: &Session<'_>, format: Format, restore: &Restore) -> Result<()> {
+async fn restore(session: &Session<'_>, restore: &Restore) -> Result<()> {
     let snapshot = session.urn(Kind::Snapshot, &restore.name)?;
     let view = session.get(&snapshot).await?;
     let volumes = volumes(&view.status, &snapshot);
@@ -156,15 +155,15 @@ async fn restore(session: &Session<'_>, format: Format, restore: &Restore) -> Re
     response.map_err(|error| session.failure("restore", &snapshot, &error))?;
     if restore.wait_options.no_wait {
         session.screen.note(&format!("{} is being restored.", full_name(&snapshot)));
-        return show(session, format, Kind::Snapshot, &view);
+        return show(session, Kind::Snapshot, &view);
     }
     session.screen.if_interrupted("Interrupted; the restore continues in the background.");
     let view = wait::until(session, &snapshot, Goal::Active, restore.wait_options).await?.unwrap_or(view);
     session.screen.note(&format!("{} is restored.", full_name(&snapshot)));
-    show(session, format, Kind::Snapshot, &view)
+    show(session, Kind::Snapshot, &view)
 }
 
-async fn copy(session: &Session<'_>, format: Format, copy: &NewVolume) -> Result<()> {
+async fn copy(session: &Session<'_>, copy: &NewVolume) -> Result<()> {
     let snapshot = session.urn(Kind::Snapshot, &copy.name)?;
     let to = session.urn(Kind::BlockStorage, &copy.to)?;
     let view = session.get(&snapshot).await?;
@@ -189,7 +188,7 @@ async fn copy(session: &Session<'_>, format: Format, copy: &NewVolume) -> Result
     });
     let view = session.create(&to, &body).await?;
     session.screen.note(&format!("Created {} from {}.", full_name(&to), full_name(&snapshot)));
-    show(session, format, Kind::BlockStorage, &view)
+    show(session, Kind::BlockStorage, &view)
 }
 
 /// Returns the volumes listed in a snapshot's status.
@@ -198,6 +197,6 @@ fn volumes(status: &Option<Value>, snapshot: &Urn) -> Vec<Urn> {
     named.into_iter().flatten().filter_map(|one| referred(one, Kind::BlockStorage, snapshot)).collect()
 }
 
-fn show(session: &Session<'_>, format: Format, kind: Kind, view: &rempart_api::ResourceView) -> Result<()> {
-    if format == Format::Table { Ok(()) } else { output::one(session.screen, format, kind, view) }
+fn show(session: &Session<'_>, kind: Kind, view: &rempart_api::ResourceView) -> Result<()> {
+    if session.screen.shows_tables() { Ok(()) } else { output::one(session.screen, kind, view) }
 }

@@ -19,8 +19,9 @@ use serde::Serialize;
 
 use crate::commands::dependence::{language, system_language};
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::quantity::now_ms;
+use crate::plumbing::screen::Format;
 use crate::plumbing::session::Session;
 use components::SoftwareComponent;
 use evidence::Evidence;
@@ -87,7 +88,7 @@ struct Answer {
 /// The framework that the questions follow.
 const FRAMEWORK: &str = "EU Cloud Sovereignty Framework 1.2.1, October 2025";
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, args: &Sovereignty) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, args: &Sovereignty) -> Result<()> {
     let parts = components::read(&args.parts)?;
     let evidence = Evidence::gather(session, parts).await?;
     let report = Report {
@@ -107,9 +108,9 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, args: &Sovereignt
             .map_err(|error| Failure::file("write", at, &error))?;
         session.screen.note(&format!("wrote {}", at.display()));
     }
-    match format {
+    match session.screen.format {
         Format::Table => session.screen.print(&terminal::render(session.screen, &report, language)),
-        _ => output::value(session.screen, format, &report),
+        _ => output::value(session.screen, &report),
     }
 }
 

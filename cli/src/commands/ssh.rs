@@ -26,7 +26,7 @@ use crate::args::WaitOptions;
 use crate::plumbing::addresses::Addresses;
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::Format;
+use crate::plumbing::screen::Format;
 use crate::plumbing::session::Session;
 use crate::plumbing::wait::{self, Goal};
 

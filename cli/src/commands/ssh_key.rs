@@ -7,10 +7,9 @@ use serde_json::json;
 
 use crate::commands::launch::GuestFiles;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::Screen;
 use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::{argument, input};
+use crate::plumbing::{argument, input, output};
 
 /// The public keys that `ssh-keygen` creates in `~/.ssh`, in order of preference.
 const DEFAULT_FILES: [&str; 5] =
@@ -75,7 +74,7 @@ fn default_file(home: &Path) -> Option<PathBuf> {
 }
 
 /// Stores the key. Succeeds without a change if the name already has this key.
-pub(crate) async fn add(session: &Session<'_>, format: Format, add: &Add, file: KeyFile) -> Result<()> {
+pub(crate) async fn add(session: &Session<'_>, add: &Add, file: KeyFile) -> Result<()> {
     let urn = session.urn(Kind::SshKey, &add.name)?;
     let view = match session.create_or_find(&urn, &json!({ "spec": { "publicKey": file.key } })).await? {
         None => {
@@ -93,5 +92,5 @@ pub(crate) async fn add(session: &Session<'_>, format: Format, add: &Add, file: 
             return Err(Failure::new(Exit::Refused, why).next(next));
         }
     };
-    output::one(session.screen, format, Kind::SshKey, &view)
+    output::one(session.screen, Kind::SshKey, &view)
 }

@@ -6,20 +6,21 @@ use rempart_api::fleet::HostResources;
 use rempart_api::installation::{Finding, Installation, Urgency, ZoneStatus};
 
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::quantity::{mebibytes, now_ms};
+use crate::plumbing::screen::Format;
 use crate::plumbing::screen::{Screen, Tone, sanitise};
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
-pub(crate) async fn run(session: &Session<'_>, format: Format) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>) -> Result<()> {
     let response = session.client.installation().await;
     let status = response.map_err(|error| session.failed("get the installation's status", &error))?;
-    match format {
+    match session.screen.format {
         Format::Table => session.screen.print(&format_status(session.screen, &status, now_ms())),
-        _ => output::value(session.screen, format, &status),
+        _ => output::value(session.screen, &status),
     }
 }
 

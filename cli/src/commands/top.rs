@@ -4,12 +4,11 @@ use clap::ValueEnum;
 use rempart_api::Kind;
 use rempart_api::metrics::{InstanceMetrics, MetricsPoint, Period};
 
-use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::quantity::{age, bytes};
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
+use crate::plumbing::{argument, output};
 
 /// Arguments of `top`.
 #[derive(Debug, clap::Args)]
@@ -67,8 +66,8 @@ fn print_table(session: &Session<'_>, first_headings: &[&'static str], rows: &[V
     session.screen.print(&render(session.screen, &[first_headings, &HEADINGS].concat(), rows))
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, top: &Top) -> Result<()> {
-    let Some(name) = &top.name else { return list(session, format, top.all_workspaces).await };
+pub(crate) async fn run(session: &Session<'_>, top: &Top) -> Result<()> {
+    let Some(name) = &top.name else { return list(session, top.all_workspaces).await };
     let instance = session.urn(Kind::Instance, name)?;
     let period = match top.period {
         None | Some(PeriodOption::Hour) => Period::Hour,
@@ -78,8 +77,8 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, top: &Top) -> Res
     };
     let history = session.client.metrics_history(&instance, period).await;
     let history = history.map_err(|error| session.failure("get the metrics of", &instance, &error))?;
-    if format != Format::Table {
-        return output::value(session.screen, format, &history);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &history);
     }
     let row = |point: &MetricsPoint| {
         let time = [point.at.to_string().replace(".000Z", "Z"), age(point.at, history.to.unix_ms())];
@@ -88,7 +87,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, top: &Top) -> Res
     print_table(session, &["FROM", "AGE"], &history.points.iter().map(row).collect::<Vec<_>>())
 }
 
-async fn list(session: &Session<'_>, format: Format, all_workspaces: bool) -> Result<()> {
+async fn list(session: &Session<'_>, all_workspaces: bool) -> Result<()> {
     let workspaces = session.collection(Kind::Workspace)?;
     let all = session.client.current_metrics(workspaces.tenant()).await;
     let mut items = all.map_err(|error| session.failure("get the metrics in", &workspaces, &error))?.items;
@@ -100,8 +99,8 @@ async fn list(session: &Session<'_>, format: Format, all_workspaces: bool) -> Re
         }
     }
     items.sort_by(|a, b| b.latest.cpu_percent.total_cmp(&a.latest.cpu_percent));
-    if format != Format::Table {
-        return output::value(session.screen, format, &items);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &items);
     }
     let row = |item: &InstanceMetrics| {
         let names = [item.workspace.clone(), item.name.clone()];

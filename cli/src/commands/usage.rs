@@ -5,12 +5,12 @@ use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::screen::Tone;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
 
-pub(crate) async fn run(session: &Session<'_>, format: Format) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>) -> Result<()> {
     let Some(tenant) = &session.settings.tenant else {
         return Err(Failure::usage("no tenant specified").next("Pass -t TENANT"));
     };
@@ -25,14 +25,10 @@ pub(crate) async fn run(session: &Session<'_>, format: Format) -> Result<()> {
         Err(failure) if failure.forbidden => Vec::new(),
         quotas => quotas?,
     };
-    if format != Format::Table {
+    if !session.screen.shows_tables() {
         let workspaces: serde_json::Map<_, _> =
             quotas.iter().map(|view| (view.metadata.name.clone(), usage_of(view))).collect();
-        return output::value(
-            session.screen,
-            format,
-            &json!({ "tenant": usage_of(&all), "workspaces": workspaces }),
-        );
+        return output::value(session.screen, &json!({ "tenant": usage_of(&all), "workspaces": workspaces }));
     }
     let mut rows = rows(&format!("tenant {tenant}"), &all);
     for quota in &quotas {

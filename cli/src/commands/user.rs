@@ -7,10 +7,9 @@ use rempart_api::user::{Invite, Onboarding, SUBJECT_PREFIX};
 use rempart_api::{Kind, Urn};
 use serde_json::json;
 
-use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::Session;
+use crate::plumbing::{argument, output};
 
 /// Subcommands of `user`.
 #[derive(Debug, Subcommand)]
@@ -49,7 +48,7 @@ The user and the administrators of their tenants can see who reset the account, 
     },
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let (Command::Invite { name, .. } | Command::Reset { name, .. }) = command;
     let urn = session.urn(Kind::User, name.strip_prefix(SUBJECT_PREFIX).unwrap_or(name))?;
     if let Command::Invite { display_name, new_tenant: Some(tenant), quota, .. } = command {
@@ -65,7 +64,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
             .await
             .map_err(|error| session.failure("invite", &urn, &error))?;
         let limits = if quota.is_empty() { ", which has no quota" } else { "" };
-        return print_link(session, format, &link, &format!("They own the new tenant {tenant}{limits}."));
+        return print_link(session, &link, &format!("They own the new tenant {tenant}{limits}."));
     }
     let reset = matches!(command, Command::Reset { .. });
     let is_new = match command {
@@ -92,12 +91,12 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
         ),
         _ => "Any earlier link no longer works.".to_owned(),
     };
-    print_link(session, format, &link, &next)
+    print_link(session, &link, &next)
 }
 
-fn print_link(session: &Session<'_>, format: Format, link: &SignInLink, next: &str) -> Result<()> {
-    if format != Format::Table {
-        return output::value(session.screen, format, link);
+fn print_link(session: &Session<'_>, link: &SignInLink, next: &str) -> Result<()> {
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, link);
     }
     session.screen.print(&format!("{}\n", link.url))?;
     session

@@ -14,7 +14,7 @@ use crate::commands::change::modify;
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::input;
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::session::{Session, full_name, referred};
 use crate::plumbing::wait::{self, Goal};
 
@@ -63,7 +63,7 @@ pub(crate) struct AttachArgs {
     wait_options: WaitOptions,
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let (change, attach, key) = match command {
         Command::Attach { change, key_file: Some(file) } => (change, true, Some(read_key(file).await?)),
         Command::Attach { change, key_file: None } => (change, true, None),
@@ -114,7 +114,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
             session.screen.note(&why);
         }
     }
-    if format == Format::Table { Ok(()) } else { output::one(session.screen, format, Kind::Instance, &view) }
+    if session.screen.shows_tables() { Ok(()) } else { output::one(session.screen, Kind::Instance, &view) }
 }
 
 async fn read_key(key_file: &Path) -> Result<Unlock> {

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use crate::plumbing::addresses;
 use crate::plumbing::columns::{headings, row};
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::Format;
 use crate::plumbing::quantity::now_ms;
+use crate::plumbing::screen::Format;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::Table;
 
@@ -22,13 +22,8 @@ struct PendingEvents {
 }
 
 /// Watches until Ctrl-C, or until the server refuses.
-pub(crate) async fn run(
-    session: &Session<'_>,
-    format: Format,
-    kind: Kind,
-    selector: Option<&str>,
-) -> Result<()> {
-    if format == Format::Yaml {
+pub(crate) async fn run(session: &Session<'_>, kind: Kind, selector: Option<&str>) -> Result<()> {
+    if session.screen.format == Format::Yaml {
         return Err(Failure::usage("--watch prints one line per change and does not support YAML")
             .next("Use -o json, or omit -o"));
     }
@@ -75,7 +70,7 @@ pub(crate) async fn run(
                 pending
                     .deleted
                     .extend(std::mem::take(&mut before).into_keys().filter_map(|name| name.parse().ok()));
-                write(session, format, kind, &mut table, std::mem::take(&mut pending)).await?;
+                write(session, kind, &mut table, std::mem::take(&mut pending)).await?;
             }
         }
     }
@@ -83,18 +78,17 @@ pub(crate) async fn run(
 
 async fn write(
     session: &Session<'_>,
-    format: Format,
     kind: Kind,
     table: &mut Table<'_>,
     mut pending: PendingEvents,
 ) -> Result<()> {
-    if format == Format::Json {
+    if session.screen.format == Format::Json {
         let changed = pending.changed.iter().map(|view| json!({ "event": "changed", "resource": view }));
         let deleted = pending.deleted.iter().map(|urn| json!({ "event": "gone", "ref": urn }));
         let lines: Vec<String> = changed.chain(deleted).map(|line: Value| format!("{line}\n")).collect();
         return if lines.is_empty() { Ok(()) } else { session.screen.print(&lines.concat()) };
     }
-    addresses::add_for_table(session, format, kind, &mut pending.changed).await;
+    addresses::add_for_table(session, kind, &mut pending.changed).await;
     let mut rows: Vec<_> = pending.changed.iter().map(|view| row(kind, view, now_ms())).collect();
     for urn in &pending.deleted {
         let columns = headings(kind);

@@ -4,7 +4,7 @@ use std::io::IsTerminal as _;
 use std::process::{Command, Stdio};
 
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::session::Session;
 
 /// Arguments of `web`.
@@ -21,11 +21,11 @@ pub(crate) struct Web {
     no_browser: bool,
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, web: &Web) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, web: &Web) -> Result<()> {
     let link = session.client.sign_in_link().await;
     let link = link.map_err(|error| session.failed("create a sign-in link for the web console", &error))?;
-    if format != Format::Table {
-        return output::value(session.screen, format, &link);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &link);
     }
     session.screen.print(&link.url)?;
     let opened = !web.no_browser && std::io::stdout().is_terminal() && open(&link.url);

@@ -6,7 +6,6 @@ use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::Format;
 use crate::plumbing::session::{Session, referred};
 
 /// The NICs and public addresses of one workspace.
@@ -60,13 +59,8 @@ impl Addresses {
 }
 
 /// Adds the data for the ADDRESSES column to instances that are shown in a table. Unreadable addresses are omitted.
-pub(crate) async fn add_for_table(
-    session: &Session<'_>,
-    format: Format,
-    kind: Kind,
-    views: &mut [ResourceView],
-) {
-    if format != Format::Table || kind != Kind::Instance {
+pub(crate) async fn add_for_table(session: &Session<'_>, kind: Kind, views: &mut [ResourceView]) {
+    if !session.screen.shows_tables() || kind != Kind::Instance {
         return;
     }
     let mut read: BTreeMap<Urn, Addresses> = BTreeMap::new();

@@ -3,7 +3,6 @@
 //! JSON and YAML contain the complete API response, so `rempart apply` accepts them. A list is an array in JSON, and one document per
 //! resource in YAML.
 
-use clap::ValueEnum;
 use rempart_api::{Kind, ResourceView, Status, Urn};
 use serde::Serialize;
 use serde_json::json;
@@ -12,34 +11,22 @@ use crate::commands::host::{drain, failover};
 use crate::plumbing::columns::{headings, row};
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::quantity::now_ms;
+use crate::plumbing::screen::Format;
 use crate::plumbing::screen::{Screen, sanitise};
 use crate::plumbing::table::render;
 
-/// An output format.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
-pub(crate) enum Format {
-    /// Human-readable table
-    #[default]
-    Table,
-    /// JSON, for scripts
-    Json,
-    /// YAML, for `rempart apply`
-    Yaml,
-}
-
 /// Prints several resources of one kind.
-pub(crate) fn list(screen: &Screen, format: Format, kind: Kind, views: &[ResourceView]) -> Result<()> {
-    list_across(screen, format, kind, (views, false))
+pub(crate) fn list(screen: &Screen, kind: Kind, views: &[ResourceView]) -> Result<()> {
+    list_across(screen, kind, (views, false))
 }
 
 /// Prints a list, with a workspace column if it spans workspaces.
 pub(crate) fn list_across(
     screen: &Screen,
-    format: Format,
     kind: Kind,
     (views, across): (&[ResourceView], bool),
 ) -> Result<()> {
-    match format {
+    match screen.format {
         Format::Table => screen.print(&table(screen, kind, views, across)),
         Format::Json => json(screen, views),
         Format::Yaml => {
@@ -51,8 +38,8 @@ pub(crate) fn list_across(
 
 /// Prints one resource. A table is followed by a load balancer's members, by the message of the newest condition, if any, and by the resources that are left
 /// on a draining or failed host.
-pub(crate) fn one(screen: &Screen, format: Format, kind: Kind, view: &ResourceView) -> Result<()> {
-    match format {
+pub(crate) fn one(screen: &Screen, kind: Kind, view: &ResourceView) -> Result<()> {
+    match screen.format {
         Format::Table => {
             let mut text = table(screen, kind, std::slice::from_ref(view), false);
             text.push_str(&super::columns::balancers::members(screen, view));
@@ -74,17 +61,22 @@ pub(crate) fn one(screen: &Screen, format: Format, kind: Kind, view: &ResourceVi
 }
 
 /// Prints any value as JSON or YAML.
-pub(crate) fn value<T: Serialize>(screen: &Screen, format: Format, value: &T) -> Result<()> {
-    if format == Format::Yaml { screen.print(&yaml_text(value)?) } else { json(screen, value) }
+pub(crate) fn value<T: Serialize>(screen: &Screen, value: &T) -> Result<()> {
+    if screen.format == Format::Yaml { screen.print(&yaml_text(value)?) } else { json(screen, value) }
+}
+
+/// Like [`value`], for a command that prints no table.
+pub(crate) fn for_scripts<T: Serialize>(screen: &Screen, result: &T) -> Result<()> {
+    if screen.shows_tables() { Ok(()) } else { value(screen, result) }
 }
 
 /// Prints the deleted resources as JSON or YAML. In table format, the notes on standard error are enough.
-pub(crate) fn deleted(screen: &Screen, format: Format, urns: &[Urn], gone: bool) -> Result<()> {
-    if format == Format::Table {
+pub(crate) fn deleted(screen: &Screen, urns: &[Urn], gone: bool) -> Result<()> {
+    if screen.shows_tables() {
         return Ok(());
     }
     let all: Vec<_> = urns.iter().map(|urn| json!({ "ref": urn.to_string(), "gone": gone })).collect();
-    value(screen, format, &all)
+    value(screen, &all)
 }
 
 pub(crate) fn table(screen: &Screen, kind: Kind, views: &[ResourceView], across: bool) -> String {

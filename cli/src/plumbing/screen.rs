@@ -13,8 +13,22 @@ use parking_lot::Mutex;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::scope_options::ScopeOptions;
 
+/// An output format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
+pub(crate) enum Format {
+    /// Human-readable table
+    #[default]
+    Table,
+    /// JSON, for scripts
+    Json,
+    /// YAML, for `rempart apply`
+    Yaml,
+}
+
 /// The output streams, which may or may not be a terminal.
 pub(crate) struct Screen {
+    /// The format of results, from `--output`.
+    pub(crate) format: Format,
     colours: bool,
     interactive: bool,
     /// Message to print on Ctrl-C: the current state, and how to continue.
@@ -39,12 +53,18 @@ impl Screen {
         let wanted = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
             && std::env::var_os("TERM").is_none_or(|term| term != "dumb");
         Screen {
+            format: Format::Table,
             colours: wanted && std::io::stdout().is_terminal(),
             interactive: wanted && std::io::stderr().is_terminal(),
             interrupted: Mutex::new(None),
             line: Mutex::new(None),
             scope: OnceLock::new(),
         }
+    }
+
+    /// Returns whether results are for people, not for scripts.
+    pub(crate) fn shows_tables(&self) -> bool {
+        self.format == Format::Table
     }
 
     /// Sets the scope options for all later suggested commands.

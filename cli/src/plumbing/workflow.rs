@@ -12,12 +12,11 @@ use crate::args::Consent;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::kinds::word;
 use crate::plumbing::legacy::LegacyOptions;
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::table::{self, Cell};
 use crate::plumbing::wording::with_full_names;
-use crate::plumbing::{addresses, legacy};
+use crate::plumbing::{addresses, legacy, output};
 
 /// The `--dry-run` option of commands that call a workflow.
 #[derive(Debug, Clone, Copy, Default, clap::Args)]
@@ -137,10 +136,10 @@ pub(crate) fn name_beside(
 }
 
 /// Prints a plan as the result of a dry run.
-pub(crate) fn print_plan(session: &Session<'_>, format: Format, plan: &Plan) -> Result<()> {
+pub(crate) fn print_plan(session: &Session<'_>, plan: &Plan) -> Result<()> {
     plan.warnings.iter().for_each(|warning| warn(session, warning));
-    if format != Format::Table {
-        return output::value(session.screen, format, plan);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, plan);
     }
     if plan.changes.is_empty() {
         session.screen.note("Nothing would change.");
@@ -151,23 +150,23 @@ pub(crate) fn print_plan(session: &Session<'_>, format: Format, plan: &Plan) -> 
 }
 
 /// Prints the plans of several workflows as one, which has no id.
-pub(crate) fn print_plans(session: &Session<'_>, format: Format, pending: &[PendingWorkflow]) -> Result<()> {
+pub(crate) fn print_plans(session: &Session<'_>, pending: &[PendingWorkflow]) -> Result<()> {
     if let [only] = pending {
-        return print_plan(session, format, &only.plan);
+        return print_plan(session, &only.plan);
     }
     let mut all = Plan::default();
     for one in pending {
         all.changes.extend_from_slice(&one.plan.changes);
         all.warnings.extend_from_slice(&one.plan.warnings);
     }
-    print_plan(session, format, &all)
+    print_plan(session, &all)
 }
 
 /// Prints the current state of an instance as the result of a command.
-pub(crate) async fn print_instance(session: &Session<'_>, format: Format, urn: &Urn) -> Result<()> {
+pub(crate) async fn print_instance(session: &Session<'_>, urn: &Urn) -> Result<()> {
     let mut view = session.get(urn).await?;
-    addresses::add_for_table(session, format, Kind::Instance, std::slice::from_mut(&mut view)).await;
-    output::one(session.screen, format, Kind::Instance, &view)
+    addresses::add_for_table(session, Kind::Instance, std::slice::from_mut(&mut view)).await;
+    output::one(session.screen, Kind::Instance, &view)
 }
 
 /// Sets the Ctrl-C message for the wait that follows a workflow. `operation` is a noun: "resize".

@@ -17,9 +17,9 @@ use rempart_api::gpu::InstanceGpus;
 use rempart_api::storage::{BlobFormat, BlobSpec, BootMode};
 use rempart_api::{Reference, Timestamp};
 use rempart_model::{
-    CpuFeatures, DesiredInstance, DesiredNic, DesiredSnapshot, DesiredVolume, Failure, InstanceReport,
-    InventoryItem, InventoryKind, MovedVolume, ObjectReport, OffCause, OrphanAction, ResourceOrigin,
-    SnapshotsReport, TakenSnapshot, VolumeReport, is_epoch_of_a_move,
+    DesiredInstance, DesiredNic, DesiredSnapshot, DesiredVolume, Failure, InstanceReport, InventoryItem,
+    InventoryKind, MovedVolume, ObjectReport, OffCause, OrphanAction, ResourceOrigin, SnapshotsReport,
+    TakenSnapshot, VolumeReport, is_epoch_of_a_move,
 };
 use rempart_proto::agent::v1 as proto;
 use tonic::Status;
@@ -90,7 +90,7 @@ fn guest_hardware(hardware: &proto::GuestHardware) -> GuestHardware {
     GuestHardware {
         machines: short(&hardware.machines),
         cpu_models: short(&hardware.cpu_models),
-        cpu_features: CpuFeatures::among(&hardware.cpu_features).names().map(str::to_owned).collect(),
+        cpu_features: short(&hardware.cpu_features),
     }
 }
 

@@ -42,7 +42,7 @@ fn cpu_flags_exclude_those_the_host_lacks() {
     let expanded = "<cpu mode='custom' match='exact'><model fallback='forbid'>Haswell</model><vendor>Intel</vendor>\
                     <feature policy='require' name='aes'/><feature policy='require' name='md-clear'/>\
                     <feature policy='require' name='pcid'/><feature policy='require' name='spec-ctrl'/></cpu>";
-    assert_eq!(read.cpu_features(expanded).unwrap(), ["aes", "md-clear", "spec-ctrl"]);
+    assert_eq!(read.cpu_features(expanded).unwrap(), ["spec-ctrl", "md-clear"]);
 }
 
 #[test]

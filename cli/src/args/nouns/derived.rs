@@ -8,7 +8,6 @@ use crate::args::Command;
 use crate::commands;
 use crate::plumbing::failure::Result;
 use crate::plumbing::kinds;
-use crate::plumbing::output::Format;
 use crate::plumbing::session::Session;
 
 macro_rules! own_verbs {
@@ -21,8 +20,8 @@ macro_rules! own_verbs {
         }
 
         impl OwnVerb {
-            pub(crate) async fn run(&self, session: &Session<'_>, format: Format) -> Result<()> {
-                match self { $(OwnVerb::$kind(verb) => commands::$module::run(session, format, verb).await,)+ }
+            pub(crate) async fn run(&self, session: &Session<'_>) -> Result<()> {
+                match self { $(OwnVerb::$kind(verb) => commands::$module::run(session, verb).await,)+ }
             }
         }
 

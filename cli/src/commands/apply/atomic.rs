@@ -11,7 +11,6 @@ use super::write::report;
 use super::{DesiredResource, Document};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::legacy;
-use crate::plumbing::output::Format;
 use crate::plumbing::preflight::NOTHING_CHANGED;
 use crate::plumbing::session::Session;
 use crate::plumbing::workflow::warn;
@@ -58,7 +57,6 @@ pub(super) async fn check(
 /// Writes the batch and reports each resource. Returns the resources; in table format, only those that the caller may read.
 pub(super) async fn write(
     session: &Session<'_>,
-    format: Format,
     documents: &[Document],
     wanted: &[DesiredResource],
     create_only: bool,
@@ -72,11 +70,13 @@ pub(super) async fn write(
     let mut views = Vec::new();
     for one in wanted {
         let after = match session.get(&one.urn).await {
-            Err(failure) if format != Format::Table => return Err(failure.next("All resources were written")),
+            Err(failure) if !session.screen.shows_tables() => {
+                return Err(failure.next("All resources were written"));
+            }
             view => view.ok(),
         };
         let is_new = created.remove(&one.urn) || create_only;
-        report(session, format, &one.urn, is_new, (one.existing.as_ref(), after.as_ref()))?;
+        report(session, &one.urn, is_new, (one.existing.as_ref(), after.as_ref()))?;
         views.extend(after);
     }
     Ok(views)

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::DesiredResource;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::preflight::{self, NOTHING_CHANGED};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
@@ -16,7 +16,6 @@ use crate::plumbing::session::{Session, full_name};
 /// Prints the changes. `problems` has the server's verdict on each resource.
 pub(super) async fn run(
     session: &Session<'_>,
-    format: Format,
     create_only: bool,
     wanted: &[DesiredResource],
     problems: Vec<Option<Problem>>,
@@ -61,12 +60,12 @@ pub(super) async fn run(
             return Err(Failure::new(Exit::Refused, count));
         }
     }
-    if format == Format::Table {
+    if session.screen.shows_tables() {
         let lines: Vec<_> = results.into_iter().map(|(line, _)| sanitise(&line)).collect();
         return session.screen.print(&lines.join("\n"));
     }
     let results: Vec<_> = results.into_iter().map(|(_, result)| result).collect();
-    output::value(session.screen, format, &results)
+    output::value(session.screen, &results)
 }
 
 /// Fails before the first write if a later one would be refused.

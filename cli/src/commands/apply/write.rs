@@ -9,7 +9,7 @@ use serde_json::json;
 use super::DesiredResource;
 use crate::commands::backup_schedule;
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::preflight::NOTHING_CHANGED;
 use crate::plumbing::session::{Session, full_name};
 
@@ -18,13 +18,12 @@ pub(super) async fn write(
     session: &Session<'_>,
     wanted: &DesiredResource,
     create_only: bool,
-    format: Format,
 ) -> Result<ResourceView> {
     let (created, view) = match create_only {
         true => (true, session.create(&wanted.urn, &wanted.body).await?),
         false => session.put(&wanted.urn, &wanted.body, wanted.version).await?,
     };
-    report(session, format, &wanted.urn, created, (wanted.existing.as_ref(), Some(&view)))?;
+    report(session, &wanted.urn, created, (wanted.existing.as_ref(), Some(&view)))?;
     Ok(view)
 }
 
@@ -71,7 +70,6 @@ pub(super) async fn prepare(session: &Session<'_>, wanted: &mut DesiredResource)
 /// Prints the outcome of a write, given the resource before and after it where known.
 pub(super) fn report(
     session: &Session<'_>,
-    format: Format,
     urn: &Urn,
     created: bool,
     (before, after): (Option<&ResourceView>, Option<&ResourceView>),
@@ -80,7 +78,7 @@ pub(super) fn report(
     let state = after.and_then(output::status).map(|status| format!(", {}", status.state.name()));
     let line = format!("{} {outcome}{}", full_name(urn), state.unwrap_or_default());
     // In table format this line is the result; with machine-readable output it goes to standard error.
-    if format == Format::Table {
+    if session.screen.shows_tables() {
         session.screen.print(&line)?
     } else {
         session.screen.note(&line)

@@ -11,7 +11,7 @@ use rempart_api::cluster::{BackupSummary, Restoration};
 use tempfile::NamedTempFile;
 
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
 
@@ -19,12 +19,7 @@ use crate::plumbing::session::Session;
 const MAX_LISTED: usize = 20;
 
 /// Downloads a backup into the file `to`.
-pub(super) async fn take(
-    session: &Session<'_>,
-    format: Format,
-    recipients: &[String],
-    to: &Path,
-) -> Result<()> {
+pub(super) async fn take(session: &Session<'_>, recipients: &[String], to: &Path) -> Result<()> {
     check_recipients(recipients)?;
     if to == Path::new("-") {
         return Err(
@@ -63,8 +58,8 @@ pub(super) async fn take(
     }
     persist(part, to).map_err(|error| Failure::file("write", to, &error))?;
     drop(work);
-    if format != Format::Table {
-        return output::value(session.screen, format, &summary);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &summary);
     }
     for line in contents(&summary, to, bytes) {
         session.screen.print(&line)?;

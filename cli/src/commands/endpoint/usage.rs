@@ -3,20 +3,19 @@
 use rempart_api::Kind;
 
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
-use crate::plumbing::table;
+use crate::plumbing::{output, table};
 
-pub(super) async fn show(session: &Session<'_>, format: Format, name: &str) -> Result<()> {
+pub(super) async fn show(session: &Session<'_>, name: &str) -> Result<()> {
     let (urn, screen) = (session.urn(Kind::ModelEndpoint, name)?, session.screen);
     let usage = session
         .client
         .token_usage(&urn)
         .await
         .map_err(|error| session.failure("read the token counts of", &urn, &error))?;
-    if format != Format::Table {
-        return output::value(screen, format, &usage);
+    if !session.screen.shows_tables() {
+        return output::value(screen, &usage);
     }
     if usage.items.is_empty() {
         screen.note("There are no counts: the endpoint has no keys, is not running yet, or runs an image or agent of release 0.4.0.");

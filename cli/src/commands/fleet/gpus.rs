@@ -6,7 +6,7 @@ use rempart_api::gpu::{GpuCapacity, HostGpu};
 use serde::Serialize;
 
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::screen::{Tone, sanitise};
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
@@ -35,10 +35,10 @@ pub(crate) async fn gpu_hosts(session: &Session<'_>) -> Result<Vec<GpuHost>> {
     Ok(hosts.collect())
 }
 
-pub(super) async fn list(session: &Session<'_>, format: Format) -> Result<()> {
+pub(super) async fn list(session: &Session<'_>) -> Result<()> {
     let hosts = gpu_hosts(session).await?;
-    if format != Format::Table {
-        return output::value(session.screen, format, &hosts);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &hosts);
     }
     if hosts.is_empty() {
         session.screen.note("No host offers a GPU; see the agent's gpus setting.");

@@ -4,7 +4,7 @@ use rempart_api::Urn;
 use rempart_api::fleet::{Placement, PlacementQuery, Placements};
 
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::quantity::{age, mebibytes, now_ms};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
@@ -40,12 +40,12 @@ async fn fetch_placements(session: &Session<'_>, query: &PlacementQuery) -> Resu
     found.map_err(|error| session.failed("list placements", &error))
 }
 
-pub(crate) async fn instances(session: &Session<'_>, format: Format, args: &Instances) -> Result<()> {
+pub(crate) async fn instances(session: &Session<'_>, args: &Instances) -> Result<()> {
     let query = PlacementQuery { host: args.host.clone(), uid: None, waiting: args.waiting };
     let mut found = fetch_placements(session, &query).await?;
     found.items.retain(|one| one.power.is_some());
-    if format != Format::Table {
-        return output::value(session.screen, format, &found.items);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &found.items);
     }
     let mut headings =
         vec!["HOST", "TENANT", "WORKSPACE", "NAME", "STATE", "POWER", "VCPUS", "MEMORY", "AGE", "UID"];
@@ -86,7 +86,7 @@ fn row(one: &Placement, now_ms: i64, with_reason: bool) -> Vec<Cell> {
     cells
 }
 
-pub(crate) async fn find(session: &Session<'_>, format: Format, args: &Find) -> Result<()> {
+pub(crate) async fn find(session: &Session<'_>, args: &Find) -> Result<()> {
     let query = PlacementQuery { uid: Some(args.uid), ..PlacementQuery::default() };
     let Some(found) = fetch_placements(session, &query).await?.items.into_iter().next() else {
         let failure = Failure::new(Exit::NotFound, format!("no resource has the UID {}", args.uid));
@@ -94,8 +94,8 @@ pub(crate) async fn find(session: &Session<'_>, format: Format, args: &Find) -> 
             "It may belong to a deleted resource: see rempart fleet orphans, or rempart audit --all-tenants",
         ));
     };
-    if format != Format::Table {
-        return output::value(session.screen, format, &found);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &found);
     }
     let placement =
         found.host.as_deref().map_or_else(|| "on no host".to_owned(), |host| format!("on host {host}"));

@@ -3,21 +3,21 @@
 use rempart_api::fleet::{CephState, PoolStatus};
 
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::output;
 use crate::plumbing::quantity::mebibytes;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
 
-pub(super) async fn list(session: &Session<'_>, format: Format) -> Result<()> {
+pub(super) async fn list(session: &Session<'_>) -> Result<()> {
     let pools = session
         .client
         .installation()
         .await
         .map_err(|error| session.failed("list storage pools", &error))?
         .pools;
-    if format != Format::Table {
-        return output::value(session.screen, format, &pools);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &pools);
     }
     if pools.is_empty() {
         session.screen.note("No connected host has a storage pool; see the agent's pools setting. For local disks: rempart list \

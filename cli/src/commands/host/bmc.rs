@@ -3,18 +3,17 @@
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use rempart_api::{Kind, ResourceView};
+use rempart_api::Kind;
 use serde_json::{Value, json};
 
 use super::status_of;
 use crate::args::{Consent, WaitOptions};
 use crate::commands::change::modify_if_different;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::terminal::{confirm, prompt_secret};
-use crate::plumbing::{argument, wait};
+use crate::plumbing::{argument, output, wait};
 
 const FIELDS: [&str; 4] = ["bmcUrl", "bmcUsername", "bmcPassword", "bmcCertificateSha256"];
 
@@ -67,7 +66,7 @@ pub(crate) struct PowerOff {
     wait_options: WaitOptions,
 }
 
-pub(super) async fn set(session: &Session<'_>, format: Format, args: &SetBmc) -> Result<()> {
+pub(super) async fn set(session: &Session<'_>, args: &SetBmc) -> Result<()> {
     let urn = session.urn(Kind::Host, &args.name)?;
     let host = full_name(&urn);
     let password = match (&args.password_file, &args.url) {
@@ -110,7 +109,7 @@ pub(super) async fn set(session: &Session<'_>, format: Format, args: &SetBmc) ->
         .await?;
         session.screen.note(&format!("The BMC of {host} is verified."));
     }
-    print(session, format, &view)
+    output::for_scripts(session.screen, &view)
 }
 
 fn read_password(file: &Path) -> Result<String> {
@@ -123,7 +122,7 @@ fn read_password(file: &Path) -> Result<String> {
     line.map(str::to_owned).ok_or_else(missing)
 }
 
-pub(super) async fn power_off(session: &Session<'_>, format: Format, args: &PowerOff) -> Result<()> {
+pub(super) async fn power_off(session: &Session<'_>, args: &PowerOff) -> Result<()> {
     let urn = session.urn(Kind::Host, &args.name)?;
     let (host, name) = (full_name(&urn), urn.name());
     let question = format!("{host}: Cut its power? Any guests that still run on it stop at once.");
@@ -135,7 +134,7 @@ pub(super) async fn power_off(session: &Session<'_>, format: Format, args: &Powe
         .map_err(|error| session.failure("power off", &urn, &error))?;
     if args.wait_options.no_wait {
         session.screen.note(&format!("{host} is being powered off."));
-        return print(session, format, &session.get(&urn).await?);
+        return output::for_scripts(session.screen, &session.get(&urn).await?);
     }
     let view = wait::poll(session, &host, args.wait_options.timeout, async || {
         let view = session.get(&urn).await?;
@@ -152,9 +151,5 @@ pub(super) async fn power_off(session: &Session<'_>, format: Format, args: &Powe
     session.screen.note(&format!(
         "{host} is off and fenced. Instances with failover enabled restart on other hosts; to move the rest, use rempart host recover."
     ));
-    print(session, format, &view)
-}
-
-fn print(session: &Session<'_>, format: Format, view: &ResourceView) -> Result<()> {
-    if format == Format::Table { Ok(()) } else { output::value(session.screen, format, view) }
+    output::for_scripts(session.screen, &view)
 }

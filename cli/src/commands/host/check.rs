@@ -9,10 +9,10 @@ use rempart_api::gpu::HostGpu;
 use serde::Serialize;
 
 use crate::commands::fleet::gpus::{describe_problem, gpu_hosts};
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
+use crate::plumbing::screen::Format;
 use crate::plumbing::session::Session;
+use crate::plumbing::{argument, output};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -30,7 +30,7 @@ pub(crate) struct Check {
     names: Vec<String>,
 }
 
-pub(super) async fn run(session: &Session<'_>, format: Format, args: &Check) -> Result<()> {
+pub(super) async fn run(session: &Session<'_>, args: &Check) -> Result<()> {
     let mut names = Vec::new();
     for name in &args.names {
         let urn = session.urn(Kind::Host, name)?;
@@ -64,9 +64,9 @@ pub(super) async fn run(session: &Session<'_>, format: Format, args: &Check) -> 
         return Err(Failure::new(Exit::Failed, "there is no host with a network to check")
             .next("Set tunnel-address in agent.toml on each host."));
     }
-    match format {
+    match session.screen.format {
         Format::Table => session.screen.print(&hosts.iter().map(describe).collect::<String>())?,
-        Format::Json | Format::Yaml => output::value(session.screen, format, &hosts)?,
+        Format::Json | Format::Yaml => output::value(session.screen, &hosts)?,
     }
     if hosts.iter().all(|host| host.state() == CheckState::Passed) {
         Ok(())

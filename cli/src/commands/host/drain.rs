@@ -16,11 +16,10 @@ use rempart_api::{Kind, Phase, ResourceView, Urn};
 use super::status_of;
 use crate::args::WaitOptions;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::wording::with_full_names;
-use crate::plumbing::{argument, wait};
+use crate::plumbing::{argument, output, wait};
 
 /// Arguments of `host drain`.
 #[derive(Debug, clap::Args)]
@@ -71,10 +70,10 @@ impl From<FallbackOption> for DrainFallback {
     }
 }
 
-pub(super) async fn run(session: &Session<'_>, format: Format, args: &Drain) -> Result<()> {
+pub(super) async fn run(session: &Session<'_>, args: &Drain) -> Result<()> {
     let urn = session.urn(Kind::Host, &args.name)?;
     if args.dry_run {
-        return preview(session, format, &urn, args.fallback.into()).await;
+        return preview(session, &urn, args.fallback.into()).await;
     }
     let name = urn.name();
     let continues = format!(
@@ -92,16 +91,16 @@ pub(super) async fn run(session: &Session<'_>, format: Format, args: &Drain) -> 
         session.screen.note(&format!("To return it to service: rempart host uncordon {name}"));
         view
     };
-    if format == Format::Table { Ok(()) } else { output::value(session.screen, format, &view) }
+    output::for_scripts(session.screen, &view)
 }
 
-async fn preview(session: &Session<'_>, format: Format, urn: &Urn, fallback: DrainFallback) -> Result<()> {
+async fn preview(session: &Session<'_>, urn: &Urn, fallback: DrainFallback) -> Result<()> {
     let preview =
         session.client.preview_moves(&MoveRequest::Drain { host: urn.name().to_owned(), fallback }).await;
     let preview = preview.map_err(|error| session.failure("drain", urn, &error))?;
     crate::commands::migration::note_preview(session, &preview);
-    if format != Format::Table {
-        output::value(session.screen, format, &preview)?;
+    if !session.screen.shows_tables() {
+        output::value(session.screen, &preview)?;
     }
     let running = |action: MoveAction| {
         preview.moves.iter().filter(|one| one.running && one.action == action).count() as u64

@@ -10,13 +10,13 @@ use rempart_api::{Kind, ResourceView, Urn};
 use super::status_of;
 use crate::args::{Consent, WaitOptions};
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::quantity::{age, now_ms};
+use crate::plumbing::screen::Format;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::terminal::confirm;
 use crate::plumbing::wording::with_full_names;
-use crate::plumbing::{argument, wait};
+use crate::plumbing::{argument, output, wait};
 
 /// The confirmation prompt of `host fence`.
 pub(super) const FENCE_QUESTION: &str =
@@ -45,7 +45,7 @@ pub(crate) struct Recover {
     wait_options: WaitOptions,
 }
 
-pub(super) async fn recover(session: &Session<'_>, format: Format, args: &Recover) -> Result<()> {
+pub(super) async fn recover(session: &Session<'_>, args: &Recover) -> Result<()> {
     let urn = session.urn(Kind::Host, &args.name)?;
     let (host, name) = (full_name(&urn), urn.name());
     let status = status_of(&session.get(&urn).await?)?;
@@ -63,9 +63,9 @@ pub(super) async fn recover(session: &Session<'_>, format: Format, args: &Recove
         None => format!("Power it off, then run: rempart host fence {name}"),
     };
     if args.dry_run {
-        match format {
+        match session.screen.format {
             Format::Table => session.screen.print(&losses)?,
-            _ => output::value(session.screen, format, &failover)?,
+            _ => output::value(session.screen, &failover)?,
         }
         if failover.confirmed_by.is_none() {
             session
@@ -92,7 +92,7 @@ pub(super) async fn recover(session: &Session<'_>, format: Format, args: &Recove
         let recovered = wait_until_recovered(session, &urn, args.wait_options.timeout).await;
         recovered.map_err(|failure| if failure.is_transient() { failure.next(continues) } else { failure })?
     };
-    if format == Format::Table { Ok(()) } else { output::value(session.screen, format, &view) }
+    output::for_scripts(session.screen, &view)
 }
 
 /// Waits until nothing more can leave the host, and returns the host. Fails if resources are left on it.

@@ -14,11 +14,10 @@ use super::drain::{self, FallbackOption};
 use super::status_of;
 use crate::args::Consent;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::terminal::confirm;
-use crate::plumbing::{argument, wait};
+use crate::plumbing::{argument, output, wait};
 
 /// The placeholder for the host's name in the operator's command.
 const PLACEHOLDER: &str = "{host}";
@@ -75,7 +74,7 @@ fn command_template(text: &str) -> argument::Parsed<String> {
     Ok(text.to_owned())
 }
 
-pub(super) async fn run(session: &Session<'_>, format: Format, args: &Update) -> Result<()> {
+pub(super) async fn run(session: &Session<'_>, args: &Update) -> Result<()> {
     let hosts = select_hosts(session, args).await?;
     let mut updated = Vec::new();
     for (number, urn) in (1..).zip(&hosts) {
@@ -108,7 +107,7 @@ pub(super) async fn run(session: &Session<'_>, format: Format, args: &Update) ->
         }
         updated.push(json!({ "host": name, "rebooted": rebooted, "cordoned": !uncordons }));
     }
-    if format == Format::Table { Ok(()) } else { output::value(session.screen, format, &updated) }
+    output::for_scripts(session.screen, &updated)
 }
 
 /// Returns the hosts to update, in order. All of them exist.

@@ -14,9 +14,8 @@ use crate::args::WaitOptions;
 use crate::commands::change::{modify, modify_if_different};
 use crate::commands::ssh::login;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::{argument, table, wait};
+use crate::plumbing::{argument, output, table, wait};
 
 /// Arguments of `image pull`.
 #[derive(Debug, clap::Args)]
@@ -134,10 +133,10 @@ async fn distributions(session: &Session<'_>) -> Result<Vec<Distribution>> {
     Ok(list.map_err(|error| session.failed("read the catalogue of distributions", &error))?.items)
 }
 
-pub(crate) async fn print_catalogue(session: &Session<'_>, format: Format) -> Result<()> {
+pub(crate) async fn print_catalogue(session: &Session<'_>) -> Result<()> {
     let all = distributions(session).await?;
-    if format != Format::Table {
-        return output::value(session.screen, format, &all);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &all);
     }
     let row = |entry: &Distribution| {
         let annotation = |key: &str| entry.annotations.get(key).map_or("", String::as_str);
@@ -154,7 +153,7 @@ pub(crate) async fn print_catalogue(session: &Session<'_>, format: Format) -> Re
     Ok(())
 }
 
-pub(crate) async fn run(session: &Session<'_>, format: Format, pull: &Pull) -> Result<()> {
+pub(crate) async fn run(session: &Session<'_>, pull: &Pull) -> Result<()> {
     let name = match &pull.name {
         Some(name) => name.clone(),
         None if pull.source.contains("://") => {
@@ -175,7 +174,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, pull: &Pull) -> R
         session.create(&urn, &body).await?;
     }
     if pull.wait.no_wait {
-        return output::one(session.screen, format, Kind::Image, &session.get(&urn).await?);
+        return output::one(session.screen, Kind::Image, &session.get(&urn).await?);
     }
     session.screen.if_interrupted(format!(
         "Interrupted. The download continues; to follow it: rempart explain image {name}"
@@ -196,7 +195,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, pull: &Pull) -> R
     if existing.is_some_and(|before| checksum(&before) == checksum(&view)) {
         session.screen.note(&format!("{} is up to date.", full_name(&urn)));
     }
-    output::one(session.screen, format, Kind::Image, &view)
+    output::one(session.screen, Kind::Image, &view)
 }
 
 /// Takes back the options of a failed pull, which would otherwise apply to the image's earlier content.

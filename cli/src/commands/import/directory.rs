@@ -19,7 +19,6 @@ use crate::commands::export::manifest::{Disk, Manifest, TENANT_FILE};
 use crate::commands::image::SourceFile;
 use crate::commands::launch;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::Format;
 use crate::plumbing::quantity::bytes;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
@@ -32,7 +31,6 @@ const NEVER_KEPT: &str = "Not kept for any instance: the SMBIOS UUID, the PCI ad
 /// The plan of an import while it is being made.
 struct ImportPlan<'a> {
     session: &'a Session<'a>,
-    format: Format,
     import: &'a Import,
     manifest: &'a Manifest,
     catalog: TargetCatalog,
@@ -48,7 +46,6 @@ struct ImportPlan<'a> {
 
 pub(super) async fn run(
     session: &Session<'_>,
-    format: Format,
     import: &Import,
     manifest: &Manifest,
     workspace: Option<&str>,
@@ -63,11 +60,10 @@ pub(super) async fn run(
     let session = &within(session, first);
     let mut images = Vec::new();
     for image in manifest.images.iter() {
-        images.push(images::plan(session, format, import, image).await?);
+        images.push(images::plan(session, import, image).await?);
     }
     let mut plan = ImportPlan {
         session,
-        format,
         import,
         manifest,
         catalog: TargetCatalog::fetch(session).await?,
@@ -77,7 +73,7 @@ pub(super) async fn run(
         needs: Vec::new(),
         steps: Vec::new(),
     };
-    for (urn, body) in tenant::plan(session, format, import).await? {
+    for (urn, body) in tenant::plan(session, import).await? {
         plan.resources.push((urn.clone(), body.is_some()));
         plan.steps.extend(body.map(|body| Step { urn, body, action: Action::Create }));
     }
@@ -117,7 +113,7 @@ pub(super) async fn run(
 
 impl ImportPlan<'_> {
     fn print_line(&self, text: &str) -> Result<()> {
-        print_line(self.session, self.format, &sanitise(text))
+        print_line(self.session, &sanitise(text))
     }
 
     /// Adds the resources of all workspaces; to `target`, if the command line names one.

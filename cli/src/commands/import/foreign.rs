@@ -17,7 +17,6 @@ use crate::commands::image::SourceFile;
 use crate::commands::launch;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::input;
-use crate::plumbing::output::Format;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 
@@ -65,7 +64,7 @@ pub(super) fn other_nic_model(model: &str) -> String {
     format!("the NIC model {model}: it becomes virtio-net, which needs its driver")
 }
 
-pub(super) async fn run(session: &Session<'_>, format: Format, import: &Import) -> Result<Vec<(Urn, bool)>> {
+pub(super) async fn run(session: &Session<'_>, import: &Import) -> Result<Vec<(Urn, bool)>> {
     let (mut vm, is_archive) = read(&import.from).await?;
     let called = import.name.clone().unwrap_or_else(|| sanitise_name(&vm.name));
     let instance = session.urn(Kind::Instance, &called)?;
@@ -85,7 +84,6 @@ pub(super) async fn run(session: &Session<'_>, format: Format, import: &Import) 
     let name = full_name(&instance);
     print_line(
         session,
-        format,
         &format!(
             "{name} will be created with {vcpus} CPUs, {memory_gb} GB of memory (SKU {sku}), {firmware}, and:"
         ),
@@ -99,7 +97,7 @@ pub(super) async fn run(session: &Session<'_>, format: Format, import: &Import) 
             true => SourceFile::in_appliance(&import.from, &path.to_string_lossy())?,
             false => SourceFile::of_disk(session.screen, &path, &disk.format)?,
         };
-        print_line(session, format, &sanitise(&format!("- {} from {}", full_name(&urn), path.display())))?;
+        print_line(session, &sanitise(&format!("- {} from {}", full_name(&urn), path.display())))?;
         let mut body = json!({ "spec": { "skuRef": { "resource": format!("skus/{class}") } } });
         offer.check_encrypted_upload(&urn, &body, keeps_identity)?;
         vm.dropped.extend(identity::keep_serial(&mut body, &disk.serial, keeps_identity));
@@ -116,7 +114,7 @@ pub(super) async fn run(session: &Session<'_>, format: Format, import: &Import) 
         vm.dropped.extend(kept.unwrap_or_else(|_| Some(unreadable())));
     }
     if vm.nics > 0 {
-        print_line(session, format, "- a NIC in the network \"default\", with a new MAC address")?;
+        print_line(session, "- a NIC in the network \"default\", with a new MAC address")?;
     }
     if vm.nics > 1 {
         vm.dropped.push(format!("{} more NICs: see rempart create --help", vm.nics - 1));
@@ -124,7 +122,7 @@ pub(super) async fn run(session: &Session<'_>, format: Format, import: &Import) 
     vm.dropped
         .push("its UUID and instance-id: cloud-init, if installed, creates new SSH host keys".to_owned());
     for dropped in &vm.dropped {
-        print_line(session, format, &format!("- without {}", sanitise(dropped)))?;
+        print_line(session, &format!("- without {}", sanitise(dropped)))?;
     }
 
     let (mut writes, mut uploads) = (Vec::new(), Vec::new());

@@ -10,7 +10,6 @@ use crate::commands::export::manifest::{FILE, Image};
 use crate::commands::image::SourceFile;
 use crate::commands::launch::storage_sku;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::Format;
 use crate::plumbing::quantity::bytes;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
@@ -25,12 +24,7 @@ pub(super) struct PlannedImage {
 }
 
 /// Prints and checks the plan for one image. Its data passes through the workspace of `session`.
-pub(super) async fn plan(
-    session: &Session<'_>,
-    format: Format,
-    import: &Import,
-    image: &Image,
-) -> Result<PlannedImage> {
+pub(super) async fn plan(session: &Session<'_>, import: &Import, image: &Image) -> Result<PlannedImage> {
     if rempart_api::check_name(&image.name).is_err() || !image.definition["spec"].is_object() {
         return Err(Failure::usage(format!("{FILE} has an invalid definition of image {:?}", image.name))
             .next("Copy the file again, or remove the image from it"));
@@ -40,13 +34,13 @@ pub(super) async fn plan(
     let staging =
         session.urn(Kind::BlockStorage, &format!("import-{}-upload", volume::mark_of(&image.sha256)))?;
     if session.find(&urn).await?.is_some() {
-        print_line(session, format, &format!("{} already exists and is left unchanged", full_name(&urn)))?;
+        print_line(session, &format!("{} already exists and is left unchanged", full_name(&urn)))?;
         return Ok(PlannedImage { urn, staging, new: None });
     }
     check_file(session, import, (&image.file, image.size_bytes, &image.sha256), "Copy the file again")
         .await?;
     let from = format!("{} ({})", sanitise(&image.file), bytes(image.size_bytes));
-    print_line(session, format, &format!("{} will be created from {from}", full_name(&urn)))?;
+    print_line(session, &format!("{} will be created from {from}", full_name(&urn)))?;
     let path = import.from.join(&image.file);
     let extension = path.extension().and_then(|format| format.to_str()).unwrap_or_default();
     let file = SourceFile::of_disk(session.screen, &path, extension)?.prepare(session.screen).await?;
@@ -60,7 +54,7 @@ pub(super) async fn plan(
     body["spec"]["blockStorageRef"] = json!(Reference::to_urn(&staging));
     // An import restores the exported file, which the source of a downloaded image may no longer offer.
     if body["spec"].as_object_mut().and_then(|spec| spec.remove("source")).is_some() {
-        print_line(session, format, &format!("{} will not be refreshed from its URL", full_name(&urn)))?;
+        print_line(session, &format!("{} will not be refreshed from its URL", full_name(&urn)))?;
     }
     preflight::check(session, vec![(staging.clone(), volume.clone()), (urn.clone(), body.clone())]).await?;
     Ok(PlannedImage { urn, staging, new: Some((content, volume, body)) })

@@ -10,16 +10,11 @@ use super::{Import, print_line};
 use crate::commands::apply;
 use crate::commands::export::manifest::TENANT_FILE;
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::Format;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 
 /// Prints the plan. Returns the resources that exist or will be created, the latter with their bodies.
-pub(super) async fn plan(
-    session: &Session<'_>,
-    format: Format,
-    import: &Import,
-) -> Result<Vec<(Urn, Option<Value>)>> {
+pub(super) async fn plan(session: &Session<'_>, import: &Import) -> Result<Vec<(Urn, Option<Value>)>> {
     let file = import.from.join(TENANT_FILE);
     if !file.metadata().is_ok_and(|file| file.len() > 0) {
         return Ok(Vec::new());
@@ -31,11 +26,7 @@ pub(super) async fn plan(
         }
         let refusal = match session.find(&urn).await {
             Ok(Some(_)) => {
-                print_line(
-                    session,
-                    format,
-                    &format!("{} already exists and is left unchanged", full_name(&urn)),
-                )?;
+                print_line(session, &format!("{} already exists and is left unchanged", full_name(&urn)))?;
                 planned.push((urn, None));
                 continue;
             }
@@ -45,9 +36,9 @@ pub(super) async fn plan(
         };
         let name = full_name(&urn);
         match refusal {
-            Some(why) => print_line(session, format, &sanitise(&format!("{name} is skipped: {why}")))?,
+            Some(why) => print_line(session, &sanitise(&format!("{name} is skipped: {why}")))?,
             None => {
-                print_line(session, format, &format!("{name} will be created"))?;
+                print_line(session, &format!("{name} will be created"))?;
                 planned.push((urn, Some(body)));
             }
         }

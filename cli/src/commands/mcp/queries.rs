@@ -28,7 +28,7 @@ pub(super) async fn list(session: &Session<'_>, many: &ListArgs) -> Result<Strin
     if views.is_empty() {
         return Ok("No resources found".to_owned());
     }
-    addresses::add_for_table(session, output::Format::Table, kind, &mut views).await;
+    addresses::add_for_table(session, kind, &mut views).await;
     let mut text = output::table(session.screen, kind, &views[..views.len().min(MAX_LISTED)], false);
     if views.len() > MAX_LISTED {
         text.push_str(&format!("{} more: filter by labels\n", views.len() - MAX_LISTED));

@@ -3,9 +3,8 @@
 use serde::Serialize;
 
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
-use crate::plumbing::screen::Screen;
-use crate::plumbing::table;
+use crate::plumbing::screen::{Format, Screen};
+use crate::plumbing::{output, table};
 
 #[derive(Serialize)]
 struct Suggestion {
@@ -40,9 +39,9 @@ pub(super) fn repository_of(name: &str) -> Option<&'static str> {
     SUGGESTIONS.iter().find(|model| model.name == name).map(|model| model.repository)
 }
 
-pub(crate) fn print(screen: &Screen, format: Format) -> Result<()> {
-    match format {
-        Format::Json | Format::Yaml => output::value(screen, format, &SUGGESTIONS),
+pub(crate) fn print(screen: &Screen) -> Result<()> {
+    match screen.format {
+        Format::Json | Format::Yaml => output::value(screen, &SUGGESTIONS),
         Format::Table => {
             let rows = SUGGESTIONS.map(|model| {
                 [model.name, model.publisher, model.license, model.repository].map(Into::into).into()

@@ -6,11 +6,10 @@ use rempart_api::fleet_network::{FleetNetwork, NetworkPolicyChange, SMTP, SMTP_A
 use serde_json::{Value, json};
 
 use crate::commands::change::modify_if_different;
-use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
-use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{self, Cell};
+use crate::plumbing::{argument, output};
 
 /// Arguments of `net policy`.
 #[derive(Debug, clap::Args)]
@@ -50,7 +49,7 @@ fn switch() -> impl TypedValueParser<Value = bool> {
     PossibleValuesParser::new(["on", "off"]).map(|state| state == "on")
 }
 
-pub(super) async fn run(session: &Session<'_>, format: Format, args: &Policy) -> Result<()> {
+pub(super) async fn run(session: &Session<'_>, args: &Policy) -> Result<()> {
     let mut change = NetworkPolicyChange::default();
     change.host_uplink = args.host_uplink;
     change.close_servers = args.close_servers;
@@ -66,8 +65,8 @@ pub(super) async fn run(session: &Session<'_>, format: Format, args: &Policy) ->
         .fleet_network()
         .await
         .map_err(|error| session.failed("read the network policy", &error))?;
-    if format != Format::Table {
-        return output::value(session.screen, format, &network);
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &network);
     }
     session.screen.print(&table::render(session.screen, &["SETTING", "VALUE"], &settings(&network)))?;
     if is_change {
@@ -102,7 +101,7 @@ fn settings(network: &FleetNetwork) -> Vec<Vec<Cell>> {
     settings.map(|(name, value)| vec![name.into(), value.into()]).into()
 }
 
-pub(super) async fn allow_smtp(session: &Session<'_>, format: Format, args: &AllowSmtp) -> Result<()> {
+pub(super) async fn allow_smtp(session: &Session<'_>, args: &AllowSmtp) -> Result<()> {
     let (value, outcome) = if args.revoke {
         ("default", "follows the network policy for")
     } else {
@@ -114,5 +113,5 @@ pub(super) async fn allow_smtp(session: &Session<'_>, format: Format, args: &All
     };
     let ((), tenant) = modify_if_different(session, &session.urn(Kind::Tenant, &args.name)?, change).await?;
     session.screen.note(&format!("Tenant {} {outcome} port 25.", args.name));
-    if format == Format::Table { Ok(()) } else { output::value(session.screen, format, &tenant) }
+    output::for_scripts(session.screen, &tenant)
 }

@@ -10,7 +10,6 @@ use crate::commands::resources::request_deletion;
 use crate::commands::ssh::login;
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::output::Format;
 use crate::plumbing::session::{Session, full_name, referred};
 use crate::plumbing::wait::{self, Goal};
 
@@ -31,7 +30,7 @@ pub(crate) struct NewImage {
     boot: Option<String>,
 }
 
-pub(super) async fn run(session: &Session<'_>, format: Format, new: &NewImage) -> Result<()> {
+pub(super) async fn run(session: &Session<'_>, new: &NewImage) -> Result<()> {
     let (snapshot, image) = (session.urn(Kind::Snapshot, &new.name)?, session.urn(Kind::Image, &new.to)?);
     let all = volumes(&session.get(&snapshot).await?.status, &snapshot);
     let Some(source) = all.iter().find(|urn| new.volume.as_deref().is_none_or(|name| urn.name() == name))
@@ -65,7 +64,7 @@ pub(super) async fn run(session: &Session<'_>, format: Format, new: &NewImage) -
         full_name(&image),
         new.to
     ));
-    show(session, format, Kind::Image, &view)
+    show(session, Kind::Image, &view)
 }
 
 /// Returns the new image's description, based on the volume's source image.
