@@ -14,7 +14,7 @@ pub struct GuestHardware {
     pub machine_types: Vec<String>,
     /// CPU models that this host fully supports; empty under emulation.
     pub cpu_models: Vec<String>,
-    /// The CPU flags that this host has.
+    /// The CPU flags recommended by QEMU's guide that this host has.
     pub cpu_features: Vec<String>,
 }
 
@@ -136,15 +136,19 @@ impl DomainCapabilities {
         quick_xml::se::to_string(&cpu).ok()
     }
 
-    /// Returns the flags in `expanded`, libvirt's expansion of [`Self::host_cpu`]. Excludes flags that belong to the
+    /// Returns the recommended flags in `expanded`, libvirt's expansion of [`Self::host_cpu`]. Excludes flags that belong to the
     /// model but that this host lacks, which the expansion also lists.
     pub fn cpu_features(&self, expanded: &str) -> Result<Vec<String>, quick_xml::DeError> {
         let disabled = self.mode("host-model").into_iter().flat_map(|mode| &mode.feature);
         let disabled: Vec<&str> =
             disabled.filter(|one| one.policy == "disable").map(|one| one.name.as_str()).collect();
         let cpu: Cpu = quick_xml::de::from_str(expanded)?;
-        let enabled = cpu.feature.into_iter().filter(|one| one.policy != "disable").map(|one| one.name);
-        Ok(enabled.filter(|name| !disabled.contains(&name.as_str())).collect())
+        let is_supported = |name: &&str| {
+            !disabled.contains(name)
+                && cpu.feature.iter().any(|one| one.policy != "disable" && one.name == **name)
+        };
+        let recommended = include_str!("../../../proto/agent/v1/cpu-flags.txt").lines();
+        Ok(recommended.filter(is_supported).map(str::to_owned).collect())
     }
 
     fn mode(&self, name: &str) -> Option<&Mode> {

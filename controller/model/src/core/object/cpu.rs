@@ -102,21 +102,8 @@ impl CpuModel {
 /// Flags that mitigate CPU vulnerabilities, report on them, or make mitigations cheap: those that QEMU's guide for KVM names
 /// (`docs/system/cpu-models-x86.rst.inc`), less `tsx-ctrl`, which is for guests with TSX; and `arch-capabilities`, without which a
 /// guest does not see `mds-no` and `taa-no`. Their order defines the bits of [`CpuFeatures`], which are never stored.
-const FEATURES: [&str; 13] = [
-    "pcid",
-    "spec-ctrl",
-    "stibp",
-    "ssbd",
-    "md-clear",
-    "pdpe1gb",
-    "arch-capabilities",
-    "mds-no",
-    "taa-no",
-    "ibpb",
-    "virt-ssbd",
-    "amd-ssbd",
-    "amd-no-ssb",
-];
+/// Agents report the flags of the same file.
+const FEATURES: &str = include_str!("../../../../../proto/agent/v1/cpu-flags.txt");
 
 /// A set of CPU flags, serialised as a list of names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -126,7 +113,7 @@ impl CpuFeatures {
     /// None.
     pub const NONE: CpuFeatures = CpuFeatures(0);
 
-    /// Returns the known flags among `names`; agents report all flags of their host.
+    /// Returns the known flags among `names`; a newer agent may report more.
     pub fn among(names: &[String]) -> CpuFeatures {
         names.iter().filter_map(|name| Self::bit(name)).fold(Self::NONE, |all, one| CpuFeatures(all.0 | one))
     }
@@ -142,15 +129,11 @@ impl CpuFeatures {
 
     /// Returns the names of the flags.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
-        FEATURES
-            .into_iter()
-            .enumerate()
-            .filter(move |(bit, _)| self.0 & (1 << bit) != 0)
-            .map(|(_, name)| name)
+        FEATURES.lines().enumerate().filter(move |(bit, _)| self.0 & (1 << bit) != 0).map(|(_, name)| name)
     }
 
     fn bit(name: &str) -> Option<u16> {
-        FEATURES.iter().position(|one| *one == name).map(|bit| 1 << bit)
+        FEATURES.lines().position(|one| one == name).map(|bit| 1 << bit)
     }
 }
 
