@@ -69,22 +69,18 @@ pub struct AuditChange {
 }
 
 /// Filters for the audit trail. An entry must match all of them.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AuditQuery {
     /// Only entries before this log index.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub before: Option<u64>,
     /// Only entries at or after this time.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub since: Option<Timestamp>,
     /// Only entries with this actor.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub actor: Option<String>,
     /// Only entries whose subject contains this text.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub subject: Option<String>,
     /// Maximum number of entries, 1..1000; defaults to 100. A page exceeds it to end with all entries of one batch.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub limit: Option<u32>,
 }

@@ -47,18 +47,16 @@ pub struct RoleAssignmentSpec {
 }
 
 /// A part of a tenant. An absent or empty list matches everything.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
 pub struct RoleScope {
     /// Tenants; up to 64, each 1..64 characters. Only the assignment's own tenant is allowed.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 64), inner(length(min = 1, max = 64)))]
     pub tenants: Option<Vec<String>>,
     /// Regions; up to 64, each 1..64 characters. Ignored for roles and role assignments, which have no region.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 64), inner(length(min = 1, max = 64)))]
     pub regions: Option<Vec<String>>,
     /// Workspaces, which need not exist yet; up to 256, each 1..64 characters.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 256), inner(length(min = 1, max = 64)))]
     pub workspaces: Option<Vec<String>>,
 }

@@ -13,6 +13,7 @@ pub const RESTORED_FROM: &str = "rempart.storage/backup";
 
 /// A storage location for volume backups. It must be reachable from every host.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupTargetSpec {
@@ -21,16 +22,12 @@ pub struct BackupTargetSpec {
     #[immutable]
     pub place: String,
     /// URL of the S3 endpoint; defaults to AWS.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub endpoint: Option<String>,
     /// Region of the bucket.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub region: Option<String>,
     /// Access key ID. A bucket requires both the ID and the secret: hosts use no other source of credentials.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub access_key_id: Option<String>,
     /// Secret access key; stored encrypted.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub secret_access_key: Option<Box<str>>,
     /// Allows the directory to be on the same disk as the volumes. For testing only: the backups are lost if that disk fails.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
@@ -39,6 +36,7 @@ pub struct BackupTargetSpec {
 
 /// A tenant's own S3 bucket for backups.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupBucketSpec {
@@ -50,12 +48,10 @@ pub struct BackupBucketSpec {
     #[schemars(length(min = 1, max = 255))]
     pub endpoint: String,
     /// Region of the bucket.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub region: Option<String>,
     /// Access key ID.
     pub access_key_id: String,
     /// Secret access key; stored encrypted and never returned. An update that omits it keeps the current one.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub secret_access_key: Option<Box<str>>,
 }
 
@@ -76,15 +72,14 @@ impl BackupBucketSpec {
 
 /// The source of a backup: one volume, or all volumes of an instance at the same point in time.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupSpec {
     /// The volume to back up; immutable. It may be in use, and can be deleted once the backup is active.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[reference(BlockStorage, Copied, fixed)]
     pub block_storage_ref: Option<Reference>,
     /// The instance to back up; immutable. It may be running.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[reference(Instance, Copied, fixed)]
     pub instance_ref: Option<Reference>,
     /// Flushes and freezes the file systems of a running guest for the snapshot; immutable. Requires qemu-guest-agent.
@@ -92,15 +87,12 @@ pub struct BackupSpec {
     #[schemars(extend("x-immutable" = true))]
     pub quiesce: bool,
     /// Name of the operator's backup target; immutable. Defaults to the first in alphabetical order.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[immutable]
     pub target: Option<String>,
     /// Your own bucket, to use instead of the operator's backup target; immutable.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[reference(BackupBucket, AtPut, fixed)]
     pub bucket_ref: Option<Reference>,
     /// Name of the schedule that created the backup and deletes it according to its retention policy; immutable.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[immutable]
     pub schedule: Option<String>,
 }
@@ -119,6 +111,7 @@ impl BackupSpec {
 /// A schedule and retention policy for backups. A backup is kept if any of the `keep` fields selects it.
 // Stored in the log. Fields of cluster version 3 keep their order; later ones are omitted unless set.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "BackupScheduleSpec")]
@@ -146,10 +139,8 @@ pub struct ScheduleSpec {
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub quiesce: bool,
     /// Name of the operator's backup target. Defaults to the first in alphabetical order.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub target: Option<String>,
     /// Your own bucket, to use instead of the operator's backup target.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[reference(BackupBucket, AtPut)]
     pub bucket_ref: Option<Reference>,
     /// Backs up all current and future instances of the workspace, each with all its volumes. Cannot be combined with
@@ -159,27 +150,22 @@ pub struct ScheduleSpec {
     pub all_instances: bool,
     /// Local time of day of the backups, as `HH:MM`. If omitted, the first backup starts at once.
     #[schemars(regex(pattern = "^([01][0-9]|2[0-3]):[0-5][0-9]$"))]
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(extend("x-since" = 4))]
     pub at: Option<String>,
     /// IANA time zone for `at` and for the days, weeks and months of retention, such as `Europe/Paris`; defaults to UTC.
     #[schemars(length(min = 1, max = 64))]
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(extend("x-since" = 4))]
     pub time_zone: Option<String>,
     /// Keeps the newest verified backup of each of the last N days that have one, 0 to 1000.
     #[schemars(range(min = 0, max = 1000))]
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(extend("x-since" = 4))]
     pub keep_daily: Option<u32>,
     /// Keeps the newest verified backup of each of the last N weeks (Monday to Sunday) that have one, 0 to 1000.
     #[schemars(range(min = 0, max = 1000))]
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(extend("x-since" = 4))]
     pub keep_weekly: Option<u32>,
     /// Keeps the newest verified backup of each of the last N months that have one, 0 to 1000.
     #[schemars(range(min = 0, max = 1000))]
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(extend("x-since" = 4))]
     pub keep_monthly: Option<u32>,
 }
@@ -251,6 +237,7 @@ impl From<BackupScheduleSpec> for ScheduleSpec {
 }
 
 /// The fields of [`ScheduleSpec`] that release 0.2.0 has. Reading a schedule into this type and writing it back drops the others.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupScheduleSpec {
@@ -273,15 +260,14 @@ pub struct BackupScheduleSpec {
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub quiesce: bool,
     /// Name of the operator's backup target. Defaults to the first in alphabetical order.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub target: Option<String>,
     /// Your own bucket, to use instead of the operator's backup target.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(extend("x-reference" = ["backup-bucket"]))]
     pub bucket_ref: Option<Reference>,
 }
 
 /// Status of a backup schedule.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -290,10 +276,8 @@ pub struct ScheduleStatus {
     #[serde(flatten)]
     pub status: Status,
     /// Time at which the next backup is due, which is in the past until it has started. Absent if there is nothing to back up.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub next_run_at: Option<Timestamp>,
     /// Time until which `releasedBackups` are kept.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub grace_period_ends_at: Option<Timestamp>,
     /// Names of the backups that a shortened retention no longer keeps.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
@@ -301,6 +285,7 @@ pub struct ScheduleStatus {
 }
 
 /// Status of a backup.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupStatus {
@@ -308,10 +293,8 @@ pub struct BackupStatus {
     #[serde(flatten)]
     pub status: Status,
     /// The point in time that the backup captures.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub taken_at: Option<Timestamp>,
     /// Time of the last successful verification of the whole backup.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub verified_at: Option<Timestamp>,
     /// Total size of the disks in GB (GiB).
     #[serde(rename = "sizeGB")]
@@ -329,7 +312,6 @@ pub struct BackupStatus {
     #[serde(default)]
     pub volumes: Vec<BackedUpVolume>,
     /// The instance, for an instance backup.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub instance: Option<BackedUpInstance>,
 }
 

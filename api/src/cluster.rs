@@ -50,22 +50,19 @@ pub enum ReplicaRole {
 }
 
 /// Status of a controller, as seen by the leader.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicaStatus {
     /// Role in the cluster.
     pub role: ReplicaRole,
     /// Description of what a pending change is waiting for; absent if there is none.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub waiting_for: Option<String>,
     /// Time of the last contact with the leader; absent if there was none.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub heard_at: Option<Timestamp>,
     /// Highest log index known to be replicated to this controller.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub matched_index: Option<u64>,
     /// The controller's own report; absent if it is unreachable.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub own: Option<ReplicaReport>,
 }
 
@@ -217,6 +214,7 @@ pub struct Replica {
 }
 
 /// All controllers, sorted by ID.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicaList {
@@ -227,10 +225,8 @@ pub struct ReplicaList {
     #[serde(default = "first_version")]
     pub cluster_version: u32,
     /// Set if the list may be stale: there is no leader, and the responding controller reports its local view.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub warning: Option<String>,
     /// The restore that this cluster originates from; absent if it was never restored.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub restored: Option<Restoration>,
 }
 

@@ -28,6 +28,7 @@ pub struct InstanceSkuSpec {
 /// Desired state of an instance. User data often contains credentials, so [`std::fmt::Debug`] omits it.
 // A region keeps 100,000 of these in memory, so rarely used fields cost only a pointer when absent.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct InstanceSpec {
@@ -42,29 +43,23 @@ pub struct InstanceSpec {
     #[reference(BlockStorage, Strong, exclusive, fixed_while_on)]
     pub boot_volume: VolumeReference,
     /// Data volumes, at most 64.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(with = "Option<Vec<VolumeReference>>", length(max = 64))]
     #[reference(BlockStorage, Strong, exclusive)]
     pub data_volumes: Option<ThinVec<VolumeReference>>,
     /// Primary NIC.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[reference(Nic, Strong, exclusive)]
     pub primary_nic_ref: Option<Box<Reference>>,
     /// Additional NICs, at most 16.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(with = "Option<Vec<Reference>>", length(max = 16))]
     #[reference(Nic, Strong, exclusive)]
     pub additional_nic_refs: Option<ThinVec<Reference>>,
     /// Security group that applies in addition to those of the NICs.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[reference(SecurityGroup, Strong)]
     pub security_group_ref: Option<Box<Reference>>,
     /// SSH public keys, installed at first boot; at most 32, each 1..4096 characters.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(with = "Option<Vec<String>>", length(max = 32), inner(length(min = 1, max = 4096)))]
     pub ssh_keys: Option<ThinVec<String>>,
     /// cloud-init user data for the guest's first boot, as plain text, at most 65536 characters.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 65536))]
     pub user_data: Option<Box<str>>,
     /// Instances with the same group in a workspace are placed on different hosts; at most 64 characters.
@@ -135,6 +130,7 @@ pub enum PowerState {
 }
 
 /// Status of an instance.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct InstanceStatus {
@@ -144,10 +140,8 @@ pub struct InstanceStatus {
     /// Power state.
     pub power_state: PowerState,
     /// Time of the last start, stop or restart; absent if the instance has never run.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub power_state_since: Option<Timestamp>,
     /// The GPUs that are reserved for the instance; absent if it has none, or no host yet.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub gpu: Option<InstanceGpus>,
 }
 

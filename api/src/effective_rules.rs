@@ -24,22 +24,20 @@ pub struct EffectiveGroupStatus {
 }
 
 /// One enforced rule.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EffectiveRule {
     /// Direction of the connections, seen from the guest.
     pub direction: Direction,
     /// IP version; both when absent.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub version: Option<IpVersion>,
     /// Protocol; any when absent.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub protocol: Option<Protocol>,
     /// Destination ports; all when absent.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub ports: Vec<PortRange>,
     /// ICMP type and code; all when absent.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub icmp: Option<Icmp>,
     /// The peers that the rule matches.
     pub peers: PeerScope,
@@ -51,7 +49,6 @@ pub struct EffectiveRule {
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub peer_refs: Vec<Reference>,
     /// The shared rule that this one comes from; absent for the group's own rules.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub rule_ref: Option<Reference>,
 }
 

@@ -52,16 +52,15 @@ pub enum FenceState {
 }
 
 /// The failover of a host that is unreachable or fenced.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverStatus {
     /// The progress of the fence.
     pub state: FenceState,
     /// Time at which fencing began.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub since: Option<Timestamp>,
     /// The reason why the host is not fenced automatically, apart from its peers still reaching it.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub hold: Option<FenceHold>,
     /// The host's addresses on Ceph's blocklist.
     #[schemars(with = "Vec<String>")]
@@ -71,7 +70,6 @@ pub struct FailoverStatus {
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub powering_off: bool,
     /// The operator who confirmed that the host is off, or `BMC`.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub confirmed_by: Option<String>,
     /// Whether an operator has requested the recovery of all its resources.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
@@ -90,14 +88,13 @@ impl FailoverStatus {
 }
 
 /// The result of the checks of a host's BMC. Empty until the first check of its current settings.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BmcStatus {
     /// Time of the first check that passed while the host was running. Until then, it is not powered off automatically.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub verified_at: Option<Timestamp>,
     /// The reason why the last check or power-off failed.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub trouble: Option<String>,
 }
 

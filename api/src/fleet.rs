@@ -23,6 +23,7 @@ pub use pool::{CephHealth, CephState, HostPool, PoolStatus, VolumePool};
 
 /// The operator's settings for a host.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HostSpec {
@@ -33,32 +34,26 @@ pub struct HostSpec {
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub cordoned: bool,
     /// Overcommit ratios. A PUT that omits them resets them to [`Overcommit::default`].
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub overcommit: Option<Overcommit>,
     /// The newest CPU model offered to guests, by its QEMU name (`Cascadelake-Server-noTSX`, `EPYC-Rome`). Defaults to the newest
     /// that the CPU supports. New instances get the newest model that all hosts in their zone offer.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(extend("x-since" = 3))]
     pub cpu_model: Option<String>,
     /// HTTPS URL of the host's BMC, through which the controllers power it off with Redfish. If the BMC manages several servers,
     /// add the path of this one, such as `/redfish/v1/Systems/1`.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 255))]
     #[schemars(extend("x-since" = 4))]
     pub bmc_url: Option<String>,
     /// User name at the BMC.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 255))]
     #[schemars(extend("x-since" = 4))]
     pub bmc_username: Option<String>,
     /// Password at the BMC. Never returned; a PUT that omits it keeps it, unless `bmcUrl` changes.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(with = "Option<String>")]
     #[schemars(extend("x-since" = 4))]
     pub bmc_password: Option<Box<str>>,
     /// SHA-256 fingerprint of the BMC's TLS certificate, in hexadecimal. No other certificate is trusted; without it,
     /// `status.bmc.trouble` shows the fingerprint that the BMC presents.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(extend("x-since" = 4))]
     pub bmc_certificate_sha256: Option<String>,
 }
@@ -132,6 +127,7 @@ pub struct HostResources {
 }
 
 /// Status of a host, in addition to the common state and conditions.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HostStatus {
@@ -140,10 +136,8 @@ pub struct HostStatus {
     /// Whether the agent is reachable.
     pub reachable: bool,
     /// Time at which `reachable` last changed; absent if the host has never connected.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub since: Option<Timestamp>,
     /// Time at which the host's report last changed. A reachable host has been in contact within the last few seconds.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub reported_at: Option<Timestamp>,
     /// The host's report: capacity, virtualisation, versions, boot ID, unexpected domains.
     pub host: HostReport,
@@ -156,19 +150,14 @@ pub struct HostStatus {
     /// Number of volumes bound to the host.
     pub volumes: u64,
     /// Time of enrolment; absent if the host has never enrolled.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub enrolled_at: Option<Timestamp>,
     /// Time at which the host's identity was revoked.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub revoked_at: Option<Timestamp>,
     /// Progress of the host's drain; absent unless it is being drained.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub drain: Option<DrainStatus>,
     /// The host's failover; absent unless it is unreachable or fenced.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failover: Option<FailoverStatus>,
     /// The result of the checks of its BMC; absent if it has none.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub bmc: Option<BmcStatus>,
     /// The GPUs that the host has or that its instances need, by model.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
@@ -176,6 +165,7 @@ pub struct HostStatus {
 }
 
 /// A host's report about itself.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HostReport {
@@ -202,19 +192,15 @@ pub struct HostReport {
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub leftovers: Vec<Leftover>,
     /// Usage of the volume file system; absent if the agent does not report it.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub disk: Option<DiskUsage>,
     /// The host's setup for tenant networks; absent if it carries none.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub network: Option<HostNetwork>,
     /// The storage pools configured on the host.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub pools: Vec<HostPool>,
     /// The agent's support for migrations; absent if it has none.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub migration: Option<MigrationSupport>,
     /// The server's SMBIOS UUID, which identifies it at its BMC; absent if unknown.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(with = "Option<String>")]
     pub system_uuid: Option<uuid::Uuid>,
     /// The GPUs that the operator offers on the host.

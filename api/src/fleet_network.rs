@@ -51,21 +51,18 @@ impl NetworkPolicy {
 }
 
 /// A change to the network policy. Omitted settings keep their values.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[non_exhaustive]
 pub struct NetworkPolicyChange {
     /// Lets guests use their host's own uplink. This also sets `closeServers`.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub host_uplink: Option<bool>,
     /// Closes the addresses of hosts and controllers to guests.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub close_servers: Option<bool>,
     /// Blocks outbound connections to TCP port 25.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub block_smtp: Option<bool>,
     /// The MTU of the network between the hosts, from 1350 to 9000.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub underlay_mtu: Option<u32>,
 }
 

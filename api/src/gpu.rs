@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 pub const MAX_PER_INSTANCE: u32 = 8;
 
 /// The GPUs that an instance SKU includes.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SkuGpus {
     /// Number of GPUs, 1..8.
@@ -18,11 +19,9 @@ pub struct SkuGpus {
     #[schemars(length(min = 1, max = 64))]
     pub model: String,
     /// The manufacturer, for information; at most 64 characters.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 64))]
     pub vendor: Option<String>,
     /// Memory of each GPU in gigabytes, by which model endpoints are sized; 1..65536.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(range(min = 1, max = 65536))]
     pub ram: Option<u32>,
 }
@@ -49,6 +48,7 @@ impl std::fmt::Display for InstanceGpus {
 }
 
 /// A GPU that the operator offers on a host.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HostGpu {
@@ -60,7 +60,6 @@ pub struct HostGpu {
     #[serde(skip_serializing_if = "String::is_empty", default)]
     pub pci_id: String,
     /// IOMMU group; absent if the device has none.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub iommu_group: Option<u32>,
     /// The kernel's methods of resetting it, in the order in which they are tried.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
@@ -71,7 +70,6 @@ pub struct HostGpu {
     #[serde(skip_serializing_if = "String::is_empty", default)]
     pub problem: String,
     /// UID of the instance whose guest has it.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(with = "Option<String>")]
     pub instance_uid: Option<uuid::Uuid>,
 }

@@ -21,6 +21,7 @@ pub fn no_volume() -> Reference {
 }
 
 /// The file from which the controllers download an image.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ImageSource {
@@ -31,13 +32,10 @@ pub struct ImageSource {
     #[schemars(length(min = 1, max = 2048))]
     pub checksum: String,
     /// Format of the disk, after any decompression; defaults to qcow2.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub format: Option<BlobFormat>,
     /// How often the checksum file is read again. If the checksum has changed, the new file replaces the image's content.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub refresh: Option<RefreshInterval>,
     /// Any text of up to 64 characters, such as the time. Change it to refresh the image once.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 64))]
     pub trigger: Option<String>,
 }
@@ -78,6 +76,7 @@ pub enum DownloadState {
 }
 
 /// The download of an image. While a refresh runs, and after it has failed, the image stays active with its earlier content.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DownloadStatus {
@@ -86,13 +85,10 @@ pub struct DownloadStatus {
     /// Time at which the download entered that state.
     pub since: Timestamp,
     /// The published checksum that the image's content was verified against.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub checksum: Option<String>,
     /// Time at which the content was stored.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub updated_at: Option<Timestamp>,
     /// Time of the next scheduled refresh.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub next_refresh_at: Option<Timestamp>,
 }
 

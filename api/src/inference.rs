@@ -16,43 +16,37 @@ pub use selection::{SelectionError, select_file, select_parts};
 
 /// A language model in GGUF format. The controllers download it from a model hub, or an operator uploads it.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct ModelSpec {
     /// URL of a model hub with the Hugging Face API; immutable. Without it, the model waits for an upload.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 256))]
     #[immutable]
     pub hub: Option<String>,
     /// Repository in the hub, as `OWNER/NAME`; immutable.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 256))]
     #[immutable]
     pub repository: Option<String>,
     /// Branch, tag or commit of the repository; immutable, `main` by default.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 256))]
     #[immutable]
     pub revision: Option<String>,
     /// Path of the file in the repository, or its quantisation; immutable. The default is the only GGUF file, or else `Q4_K_M`.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 256))]
     #[immutable]
     pub file: Option<String>,
     /// SHA-256 of the file; immutable. Required for an upload; a download is otherwise compared with the hub's checksum.
     /// The file of a split model is the concatenation of its parts.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 64, max = 64))]
     #[immutable]
     pub sha256: Option<String>,
     /// Licence, as an SPDX identifier or a name. Required unless the hub states it.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 128))]
     pub license: Option<String>,
     /// Access token for a gated or private repository. It is stored encrypted until the download has succeeded, and never returned.
     /// An update that omits it keeps the current one.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(with = "Option<String>", extend("x-since" = 6))]
     pub hub_token: Option<HubToken>,
 }
@@ -69,6 +63,7 @@ impl std::fmt::Debug for HubToken {
 }
 
 /// Status of a model.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct ModelStatus {
@@ -76,14 +71,13 @@ pub struct ModelStatus {
     #[serde(flatten)]
     pub status: Status,
     /// The licence in the spec, or else the one that the model had when it was stored.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub license: Option<String>,
     /// The verified file, once the controllers hold it.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub file: Option<ModelFile>,
 }
 
 /// The file of a model, and the facts in its header.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -100,13 +94,10 @@ pub struct ModelFile {
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub reranker: bool,
     /// The context length that the model was trained for.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub context_tokens: Option<u32>,
     /// Path in the repository, if the file was downloaded. A split model has the path of its first part.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub path: Option<String>,
     /// The commit that it was downloaded from.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub commit: Option<String>,
 }
 

@@ -56,6 +56,7 @@ pub enum Urgency {
 }
 
 /// A condition that needs an operator's attention.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Finding {
@@ -66,12 +67,10 @@ pub struct Finding {
     /// The problem and its impact.
     pub message: String,
     /// The id of `message`, for its translation.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub message_id: Option<MessageId>,
     /// The next step.
     pub next: String,
     /// The id of `next`, for its translation.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub next_id: Option<MessageId>,
 }
 

@@ -9,6 +9,7 @@ use crate::{Reference, Status, StringMap};
 
 /// Desired state of a load balancer for TCP, UDP, HTTP and HTTPS.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -19,17 +20,14 @@ pub struct LoadBalancerSpec {
     pub nic_ref: Reference,
     /// A security group that admits clients, in addition to those of the NIC. Without any group, every client is
     /// admitted. The members' own groups always apply.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[reference(SecurityGroup, Strong)]
     pub security_group_ref: Option<Reference>,
     /// The ports on which the balancer accepts connections: 1 to 50, with up to 5000 members in all.
     #[schemars(length(min = 1, max = 50))]
     pub frontends: Vec<Frontend>,
     /// Accepted for compatibility, without effect.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub frontend_port: Option<u32>,
     /// Accepted for compatibility, without effect.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub backend_port: Option<u32>,
 }
 
@@ -51,42 +49,37 @@ pub struct Frontend {
 }
 
 /// The settings of a frontend for HTTP or HTTPS.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct HttpSettings {
     /// Up to 20 certificates of the same workspace, with which the frontend serves HTTPS. A client gets the one for the name that it
     /// asks for, or else the first.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 20), extend("x-reference" = ["certificate"]))]
     pub certificate_refs: Option<Vec<Reference>>,
     /// Redirects every request to the balancer's lowest HTTPS port. The frontend's members are not used.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub redirect_to_https: Option<bool>,
     /// Keeps each client with its member, by a cookie.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub sticky_sessions: Option<bool>,
     /// Seconds for which a client or a member may be silent; defaults to 60.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(range(min = 1, max = 3600))]
     pub idle_timeout: Option<u32>,
     /// Up to 50 routes. A request takes the one with the most specific host, and then with the longest path. If none matches, it goes
     /// to the frontend's own target.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 50), extend("x-since" = 6))]
     pub routes: Option<Vec<HttpRoute>>,
 }
 
 /// The requests of an HTTP or HTTPS frontend that have members of their own. A route needs a host, a path, or both.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct HttpRoute {
     /// A host name, in any case. `*.example.eu` matches every name below `example.eu`.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 253))]
     pub host: Option<String>,
     /// A path such as `/api`, which also matches `/api/orders`, but not `/apiary`. Members get the whole path.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 256))]
     pub path: Option<String>,
     /// The members. Their port defaults to the frontend's target port; no other setting is inherited.
@@ -228,49 +221,39 @@ impl FrontendProtocol {
 }
 
 /// The members that serve a frontend or a route.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct FrontendTarget {
     /// Up to 1000 NICs in the balancer's network. A member that is removed keeps its established TCP connections.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 1000), extend("x-reference" = ["nic"]))]
     pub members: Option<Vec<Reference>>,
     /// Up to 16 labels. Every instance of the workspace that has all of them, and a NIC in the balancer's network, is a member too.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub member_labels: Option<StringMap>,
     /// The port on which the members listen; defaults to the frontend's.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(range(min = 1, max = 65535))]
     pub port: Option<u32>,
     /// The distribution of connections. The guests of one host reach the members in turn, and external clients by a hash.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub algorithm: Option<BalancingAlgorithm>,
     /// With `v2`, which is only for TCP, members see the balancer's address, and find the client's in a PROXY protocol header.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub proxy_protocol: Option<ProxyProtocol>,
     /// The health check. Without one, every member whose instance is started gets connections.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub health_check: Option<HealthCheck>,
     /// Chooses the member with the fewest connections in use, whatever `algorithm` says. Needs HTTP or the PROXY protocol.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(extend("x-since" = 6))]
     pub least_connections: Option<bool>,
     /// Speaks HTTP/2 to the members of an HTTP or HTTPS frontend, as gRPC requires. The default is HTTP/1.1.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(extend("x-since" = 6))]
     pub http2: Option<bool>,
     /// Connects to the members of an HTTP or HTTPS frontend by TLS.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(extend("x-since" = 6))]
     pub tls: Option<bool>,
     /// The name that is sent to the members by SNI.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 253), extend("x-since" = 6))]
     pub tls_server_name: Option<String>,
     /// The root certificates, in PEM format, with which the members' certificates are verified for `tlsServerName`. Without them, any
     /// certificate is accepted.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 8192), extend("x-since" = 6))]
     pub tls_ca_certificate: Option<String>,
 }
@@ -294,6 +277,7 @@ pub enum ProxyProtocol {
 }
 
 /// A health check that opens a TCP connection to each member, also for a UDP frontend. It needs no security group rule.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct HealthCheck {
@@ -310,20 +294,16 @@ pub struct HealthCheck {
     #[serde(rename = "type", skip_serializing_if = "Option::is_none", default)]
     pub kind: Option<HealthCheckType>,
     /// The TCP port to check; defaults to the target's port.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(range(min = 1, max = 65535))]
     pub port: Option<u32>,
     /// A path such as `/health`. With it, the member must answer an HTTP GET request with a status from 200 to 399. Members that
     /// speak HTTP/2 get a gRPC health check instead if the path is `/grpc.health.v1.Health/Check`.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 256))]
     pub path: Option<String>,
     /// The request's `Host` header; defaults to the member's address.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 253), extend("x-since" = 6))]
     pub host: Option<String>,
     /// Makes the check by TLS. A check of the target's own port also follows the target's `tls` and `http2`.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(extend("x-since" = 6))]
     pub tls: Option<bool>,
 }
@@ -385,6 +365,7 @@ pub struct LoadBalancerStatus {
 }
 
 /// The state of one address of a member, behind one frontend.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -392,15 +373,12 @@ pub struct MemberStatus {
     /// The position of the frontend in the spec, from 0.
     pub frontend: usize,
     /// The position of the route in that frontend, from 0. Absent for the frontend's own target.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub route: Option<usize>,
     /// The member's NIC.
     pub nic_ref: Reference,
     /// The name of the instance that has the NIC.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub instance: Option<String>,
     /// The address to which connections go. A member in the state `unusable` has none.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub address: Option<String>,
     /// The member is selected by `memberLabels`, and not listed in `members`.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]

@@ -22,20 +22,19 @@ pub const DISPLAY_NAME: &str = "rempart.member.display-name";
 pub const IMAGE_USER: &str = "image-user";
 
 /// A member of a tenant.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantMember {
     /// The subject, as role assignments name it.
     pub subject: String,
     /// The person's name, if an invitation or an operator has given it to the tenant.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub display_name: Option<String>,
     /// Whether the member owns the tenant.
     pub owner: bool,
     /// The roles that are assigned to the subject, in any scope.
     pub roles: Vec<String>,
     /// Expiry of the tenant's invitation, as long as it has not been accepted.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub invitation_expires_at: Option<Timestamp>,
 }
 
@@ -87,13 +86,12 @@ pub struct InvitationSecret {
 }
 
 /// The response of [`INVITATIONS`] and [`MEMBERSHIPS`].
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct InvitationInfo {
     /// The name of the invited person.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub display_name: Option<String>,
     /// The tenant that invites; absent for an operator's invitation, which can only create a passkey.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub tenant: Option<String>,
 }

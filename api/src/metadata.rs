@@ -8,6 +8,7 @@ use crate::{StringMap, Timestamp, response};
 
 /// The `metadata` of a resource in a SECA response. The kind's [`crate::MetadataVariant`] determines which optional fields are
 /// present.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[allow(missing_docs)] // SECA's own names
@@ -20,43 +21,32 @@ pub struct Metadata {
     #[serde(rename = "ref")]
     pub reference: String,
     pub verb: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub workspace: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub network: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub created_at: Option<Timestamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_modified_at: Option<Timestamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub deleted_at: Option<Timestamp>,
     /// The generation: 1 at creation, incremented by every accepted PUT, power action and DELETE.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub resource_version: Option<u64>,
 }
 
 /// A resource as returned by the API. Clients read spec and status as arbitrary JSON; the server uses concrete types.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ResourceView<Spec = serde_json::Value, Status = serde_json::Value> {
     /// User-defined labels.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub labels: Option<StringMap>,
     /// User-defined annotations.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub annotations: Option<StringMap>,
     /// Provider-specific settings.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub extensions: Option<StringMap>,
     /// Set by the server.
     pub metadata: Metadata,
     /// Desired state, as sent.
     pub spec: Spec,
     /// Observed state, for kinds that have one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<Status>,
 }
 

@@ -21,6 +21,7 @@ pub fn name_for(subject: &str, uid: uuid::Uuid) -> String {
 
 /// A request to move an instance with its volumes, or a volume, to another host. Immutable.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MigrationSpec {
@@ -29,12 +30,10 @@ pub struct MigrationSpec {
     #[immutable]
     pub resource: String,
     /// The target host. Defaults to the suitable host with the most free memory.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 64))]
     #[immutable]
     pub host: Option<String>,
     /// The storage pool to move the volume, or all volumes of the instance, into; `local` for the target host's own disk.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 64))]
     #[immutable]
     pub pool: Option<String>,
@@ -139,6 +138,7 @@ pub struct MigrationStatus {
 }
 
 /// The progress of a migration.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MigrationProgress {
@@ -157,10 +157,8 @@ pub struct MigrationProgress {
     /// Start of the current phase.
     pub since: Timestamp,
     /// The result, once it is decided.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub outcome: Option<MigrationOutcome>,
     /// The reason why the resource stays on the source host, or why its guest does not run after the move.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failure: Option<String>,
     /// Bytes of volumes and memory sent so far. Updated every few seconds.
     pub sent_bytes: u64,
@@ -294,6 +292,7 @@ pub struct MovePreview {
 }
 
 /// The predicted treatment of an instance or unattached volume.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PlannedMove {
     /// Full name of the resource.
@@ -303,10 +302,8 @@ pub struct PlannedMove {
     /// The treatment.
     pub action: MoveAction,
     /// The target host.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub target: Option<String>,
     /// The reason why the migration would be delayed, cold or impossible.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub reason: Option<String>,
 }
 

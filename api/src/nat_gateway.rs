@@ -31,6 +31,7 @@ pub struct NatGatewaySpec {
 }
 
 /// Status of a NAT gateway.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -39,10 +40,8 @@ pub struct NatGatewayStatus {
     #[serde(flatten)]
     pub status: Status,
     /// The address that external servers see.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub public_address: Option<String>,
     /// The network of its NIC.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub network_ref: Option<Reference>,
     /// The subnets that have a route to it.
     #[serde(default)]

@@ -141,29 +141,26 @@ pub struct InternetGatewaySpec {
 
 /// Desired state of a NIC.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NicSpec {
     /// Up to 32 addresses in the subnet. With `0.0.0.0` or `::`, the server chooses an address of that family. Defaults to one
     /// address of each family that the subnet has.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 32), inner(length(min = 1, max = 39)))]
     pub addresses: Option<Vec<String>>,
     /// The NIC's subnet; immutable.
     #[reference(Subnet, Strong, fixed)]
     pub subnet_ref: Reference,
     /// Public addresses associated with the NIC, up to 16. Each can be associated with only one NIC.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 16))]
     #[reference(PublicIp, Strong, exclusive)]
     pub public_ip_refs: Option<Vec<Reference>>,
     /// Security groups, up to 16. Without any, all inbound traffic is denied.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 16))]
     #[reference(SecurityGroup, Strong)]
     pub security_group_refs: Option<Vec<Reference>>,
     /// Network SKU; defaults to that of the subnet or network. Can be set only once.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[reference(NetworkSku, AtPut, fixed_once_set)]
     pub sku_ref: Option<Reference>,
 }
@@ -234,15 +231,14 @@ pub struct PublicIpStatus {
 
 /// Desired state of a security group. Traffic that it does not allow is denied.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SecurityGroupSpec {
     /// Inline rules, up to 500.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 500))]
     pub rules: Option<Vec<SecurityGroupRuleSpec>>,
     /// Shared rules, up to 500.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 500))]
     #[reference(SecurityGroupRule, AtPut)]
     pub rule_refs: Option<Vec<Reference>>,
@@ -261,30 +257,26 @@ pub struct SecurityGroupStatus {
 
 /// A rule that allows traffic, either shared or inline in a security group.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SecurityGroupRuleSpec {
     /// Direction, relative to the guest.
     pub direction: Direction,
     /// IP version; both when absent.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub version: Option<IpVersion>,
     /// Protocol. Defaults to any, or to `tcp+udp` if `ports` is set.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub protocol: Option<Protocol>,
     /// Ports; all when absent.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub ports: Option<Ports>,
     /// ICMP type and code; all when absent. Requires protocol `icmp`.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub icmp: Option<Icmp>,
     /// Peers, up to 32: CIDR blocks, addresses, gateways, instances or security groups. Any peer when absent.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 32))]
     #[schemars(extend("x-reference" = ["internet-gateway", "instance", "security-group"]))]
     pub source_ref: Option<Vec<Reference>>,
     /// Annotations; keys of 1..256 characters, values of up to 1024.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[serde(default)]
     #[schemars(schema_with = "notes_schema")]
     pub annotations: Option<StringMap>,
 }
@@ -321,18 +313,16 @@ pub enum Protocol {
 }
 
 /// The ports of a rule; at least one is required. The integers are wide so that an out-of-range port gets a range error.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
 pub struct Ports {
     /// First port, 1..65535. Without `to`, only this port.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(range(min = 1, max = 65535))]
     pub from: Option<i64>,
     /// Last port (inclusive), 1..65535. Without `from`, only this port.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(range(min = 1, max = 65535))]
     pub to: Option<i64>,
     /// Up to 100 individual ports.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 100), inner(range(min = 1, max = 65535)))]
     pub list: Option<Vec<i64>>,
 }

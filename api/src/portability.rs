@@ -35,18 +35,16 @@ pub fn is_serial(text: &str) -> bool {
 }
 
 /// The response to `GET /providers/rempart.console/v1/{path of the instance}/guest/identity`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GuestIdentity {
     /// The instance-id that cloud-init sees at the next start.
     pub instance_id: String,
     /// The firmware; absent until the instance has a host.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub firmware: Option<BootMode>,
     /// The UEFI variable store, gzip-compressed and base64-encoded; absent if the guest has none.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub uefi_variables: Option<String>,
     /// The reason why the UEFI variable store could not be read.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub uefi_variables_error: Option<String>,
 }

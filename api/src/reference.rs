@@ -19,19 +19,16 @@ pub struct Reference {
 }
 
 /// Qualifiers of a reference, which can also be expressed inside `resource`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Default)]
 pub struct Beside {
     /// Provider; inferred from the field when absent.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub provider: Option<String>,
     /// Region; that of the referring resource when absent.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
     /// Tenant; that of the referring resource when absent.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
     /// Workspace; that of the referring resource when absent.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub workspace: Option<String>,
 }
 

@@ -11,15 +11,14 @@ pub const COPIED_FROM: &str = "rempart.storage/snapshot";
 
 /// The source of a snapshot: either one volume, or all volumes of an instance at the same point in time.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SnapshotSpec {
     /// The volume to snapshot; immutable.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[reference(BlockStorage, Copied, fixed)]
     pub block_storage_ref: Option<Reference>,
     /// The instance whose volumes to snapshot; immutable. It may be running, and can be deleted afterwards.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[reference(Instance, Copied, fixed)]
     pub instance_ref: Option<Reference>,
     /// Flushes and freezes the file systems of a running guest for the snapshot; immutable. Requires qemu-guest-agent.

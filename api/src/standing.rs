@@ -12,6 +12,7 @@ use crate::{Condition, Phase, Timestamp};
 pub const PROVIDER: &str = "rempart.explain";
 
 /// The state of a resource, its cause, and the next step.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Standing {
@@ -19,31 +20,22 @@ pub struct Standing {
     #[serde(rename = "ref")]
     pub reference: String,
     /// State, as in the status; absent for kinds without a status.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub state: Option<Phase>,
     /// Power state of an instance.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub power_state: Option<PowerState>,
     /// Time at which deletion was requested.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub deleted_at: Option<Timestamp>,
     /// Stable, machine-readable reason why the resource is pending or unhealthy; absent otherwise.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub reason: Option<String>,
     /// Human-readable form of the reason.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub message: Option<String>,
     /// The id of `message`, for its translation.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub message_id: Option<MessageId>,
     /// The step in progress; absent if nothing is pending.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub step: Option<StandingStep>,
     /// The host that the resource is bound to; visible to operators only.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub host: Option<String>,
     /// UID of the resource; visible to operators only.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub uid: Option<String>,
     /// State history, newest first.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
@@ -54,6 +46,7 @@ pub struct Standing {
 pub type Explanation = Standing;
 
 /// A lifecycle step. `docs/operating/deadlines.md` lists all steps.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StandingStep {
@@ -71,17 +64,14 @@ pub struct StandingStep {
     /// Whether the step has been reported as overdue.
     pub overdue: bool,
     /// Time at which it was reported as overdue.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub overdue_since: Option<Timestamp>,
     /// Description of what the step is waiting for.
     pub waits_for: String,
     /// The id of `waitsFor`, for its translation.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub waits_for_id: Option<MessageId>,
     /// Description of what happens next.
     pub next: String,
     /// The id of `next`, for its translation.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub next_id: Option<MessageId>,
 }
 

@@ -104,6 +104,7 @@ impl Condition {
 
 /// An entry in the history of state transitions, which is sorted newest first.
 // The wire format, from which the OpenAPI schema of a condition is generated.
+#[serde_with::skip_serializing_none]
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename = "Condition", rename_all = "camelCase")]
 struct Written<'a> {
@@ -112,10 +113,8 @@ struct Written<'a> {
     /// Time of the transition.
     last_transition_at: Timestamp,
     /// Stable, machine-readable reason: `^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$`.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     reason: Option<Cow<'a, str>>,
     /// Human-readable description of the progress or obstacle, and of the next step.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     message: Option<Cow<'a, str>>,
 }
 

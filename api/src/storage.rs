@@ -67,6 +67,7 @@ pub struct BlockStorageSpec {
 }
 
 /// Status of a volume.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BlockStorageStatus {
@@ -77,10 +78,8 @@ pub struct BlockStorageStatus {
     #[serde(rename = "sizeGB")]
     pub size_gb: u32,
     /// The instance that the volume is attached to, whether running or not.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub attached_to: Option<Reference>,
     /// The point in time of the newest verified backup, if any.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub backed_up_at: Option<Timestamp>,
     /// Whether the volume is encrypted at rest.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
@@ -89,7 +88,6 @@ pub struct BlockStorageStatus {
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub customer_key: bool,
     /// I/O limits, if the SKU sets any.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub limits: Option<VolumeLimits>,
 }
 
@@ -136,6 +134,7 @@ pub struct VolumeLimits {
 
 /// Desired state of an image.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ImageSpec {
@@ -147,13 +146,10 @@ pub struct ImageSpec {
     /// CPU architecture of the image.
     pub cpu_architecture: CpuArchitecture,
     /// Boot firmware; defaults to UEFI.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub boot: Option<BootMode>,
     /// The tool that configures the guest at first boot; defaults to none.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub initializer: Option<Initializer>,
     /// The file to download, instead of a source volume. An update that omits it keeps it. Not part of SECA.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(extend("x-since" = 5))]
     pub source: Option<ImageSource>,
 }

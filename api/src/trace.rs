@@ -13,16 +13,15 @@ use crate::message::MessageId;
 use crate::network::Protocol;
 
 /// A connection to trace.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Connection {
     /// An address, or the name of an instance or a load balancer in the same workspace.
     #[schemars(length(min = 1, max = 128))]
     pub to: String,
     /// Protocol; defaults to `tcp`.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub protocol: Option<Protocol>,
     /// Destination port, for TCP and UDP. When absent, the trace passes if any port is open, and lists the ports.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub port: Option<u16>,
     /// Reverses the direction: the external address `to` connects to this port of the instance. `0.0.0.0` and `::` mean any address.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]

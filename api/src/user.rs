@@ -38,6 +38,7 @@ pub struct UserSpec {
 }
 
 /// Status of an account, which operators and the user can read.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UserStatus {
@@ -51,18 +52,14 @@ pub struct UserStatus {
     /// Number of unused recovery codes.
     pub recovery_codes: u32,
     /// Expiry of the open invitation.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub invitation_expires_at: Option<Timestamp>,
     /// The latest ten resets by operators, oldest first.
     pub resets: Vec<AccountReset>,
     /// Time at which a recovery code was last used.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub recovered_at: Option<Timestamp>,
     /// Time at which the account was restored from a backup of the control plane, which undid any later change to its credentials.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub restored_at: Option<Timestamp>,
     /// The tenant whose invitation created the account.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub invited_by: Option<String>,
 }
 

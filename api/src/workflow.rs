@@ -162,15 +162,14 @@ impl Workflow {
 }
 
 /// Request body of `create-network`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct CreateNetwork {
     /// Name of the network SKU; defaults to the default one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub sku: Option<String>,
     /// IPv4 block of the network, of which the subnet takes a sixteenth; defaults to a /16 that the server chooses.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub cidr: Option<String>,
 }
 
@@ -196,15 +195,14 @@ pub struct DetachNic {
 }
 
 /// Request body of `move`. Without a destination, the address is detached and kept.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct MoveAddress {
     /// Name of the instance whose primary NIC gets the address.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub instance: Option<String>,
     /// Name of the NIC that gets the address.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub nic: Option<String>,
 }
 
@@ -219,6 +217,7 @@ pub struct Batch {
 }
 
 /// A PUT or DELETE in a batch.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[non_exhaustive]
@@ -226,13 +225,11 @@ pub struct BatchWrite {
     /// Path of the resource: `/providers/...`.
     pub path: String,
     /// Body of the PUT; required unless `delete` is set.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub body: Option<Value>,
     /// Deletes the resource.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub delete: bool,
     /// The resource version that the resource must have.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub if_unmodified_since: Option<u64>,
     /// Refuses the batch if the resource exists.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]

@@ -34,6 +34,7 @@ pub enum LastObject {
 }
 
 /// See [`LastDesired`].
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LastVolume {
@@ -41,22 +42,17 @@ pub struct LastVolume {
     #[serde(rename = "sizeGB")]
     pub size_gb: u32,
     /// Source image.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub source_image_ref: Option<Reference>,
     /// Boot firmware, if the source image specified one.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub boot: Option<BootMode>,
     /// Whether the volume is encrypted, with a key derived from its UID.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub encrypted: bool,
     /// Public key that identifies the customer-managed key; empty until the key is first supplied.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub customer_key: Option<String>,
     /// The storage pool that holds the volume.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub pool: Option<super::VolumePool>,
     /// Initial content; absent for a blank volume.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub content: Option<BlobSpec>,
 }
 

@@ -62,6 +62,7 @@ pub struct Orphans {
 }
 
 /// An orphan on a host.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Orphan {
@@ -78,7 +79,6 @@ pub struct Orphan {
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub parts: Vec<LeftoverPart>,
     /// Disk space used by those parts, in bytes.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub bytes: Option<u64>,
     /// Whether a running domain, its own or another, has it open. If so, nothing is moved or removed.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
@@ -92,10 +92,8 @@ pub struct Orphan {
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub adoptable: bool,
     /// The repair that is currently available.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub repair: Option<Repair>,
     /// The repair that was requested and that the host has not confirmed yet.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub ordered: Option<Repair>,
 }
 
@@ -143,6 +141,7 @@ pub struct NotAsked {
 pub type UnreportedController = NotAsked;
 
 /// A blob that is unreferenced or missing.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BlobOrphan {
@@ -151,15 +150,12 @@ pub struct BlobOrphan {
     /// Type of problem.
     pub class: BlobOrphanClass,
     /// The controller that has or lacks the blob; absent if no controller has it.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub controller: Option<u64>,
     /// Actual or expected size in bytes.
     pub bytes: u64,
     /// Time at which the controller detected the problem; reset by a restart. Absent just after detection.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub since: Option<Timestamp>,
     /// Earliest time at which the blob is removed automatically.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub goes_at: Option<Timestamp>,
     /// The first 20 volumes and images that refer to the blob.
     #[serde(rename = "refs", skip_serializing_if = "Vec::is_empty", default)]

@@ -18,6 +18,7 @@ pub struct Placements {
 }
 
 /// An instance or volume, and its host.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Placement {
@@ -28,21 +29,17 @@ pub struct Placement {
     #[schemars(with = "String")]
     pub uid: Uuid,
     /// The host; absent until the resource is placed.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub host: Option<String>,
     /// State of the resource.
     pub state: String,
     /// Power state of an instance; absent for a volume.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub power: Option<String>,
     /// Virtual CPUs.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub vcpus: Option<u64>,
     /// Memory in MiB.
     #[serde(rename = "memoryMiB", skip_serializing_if = "Option::is_none", default)]
     pub memory_mib: Option<u64>,
     /// The GPUs that an instance has reserved.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub gpu: Option<crate::gpu::InstanceGpus>,
     /// Size of a volume in MiB.
     #[serde(rename = "diskMiB", skip_serializing_if = "Option::is_none", default)]
@@ -50,19 +47,17 @@ pub struct Placement {
     /// Creation time.
     pub created_at: Timestamp,
     /// The reason why the resource is pending or unhealthy.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub message: Option<String>,
 }
 
 /// Filters for placements.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PlacementQuery {
     /// Only resources on this host.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub host: Option<String>,
     /// Only the resource with this UID.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub uid: Option<Uuid>,
     /// Only instances that are waiting for a host.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]

@@ -7,6 +7,7 @@ use uuid::Uuid;
 use super::DiskUsage;
 
 /// A storage pool as seen by one host.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HostPool {
@@ -14,7 +15,6 @@ pub struct HostPool {
     pub name: String,
     /// ID stored in the storage pool. Hosts that read the same ID share the storage. Absent while it is unusable.
     #[schemars(with = "Option<String>")]
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub id: Option<Uuid>,
     /// The reason why the storage pool is unusable.
     #[serde(skip_serializing_if = "String::is_empty", default)]
@@ -22,7 +22,6 @@ pub struct HostPool {
     /// Size, free space and thresholds of the file system.
     pub disk: DiskUsage,
     /// Health of the Ceph cluster; absent for a directory.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub ceph: Option<CephHealth>,
     /// The addresses from which the host connects to Ceph, by which it is fenced.
     #[schemars(with = "Vec<String>")]

@@ -18,6 +18,7 @@ pub const DEFAULT_GPU_IMAGE: &str = "model-endpoint-gpu";
 ///
 /// Another model, SKU or image replaces the instance. The addresses and keys stay. A change that fails is rolled back.
 #[field_rules]
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -42,39 +43,30 @@ pub struct ModelEndpointSpec {
     #[immutable]
     pub zone: String,
     /// The keys that may use the endpoint, at most 100. Changes need no restart.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 100))]
     pub api_keys: Option<Vec<ApiKey>>,
     /// Whether the endpoint has a public IPv4 address, and accepts connections from anywhere. Requires `domains` or a certificate.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub public_ip: Option<bool>,
     /// Up to 100 DNS names for which the cloud orders and renews a TLS certificate. They must resolve to the public address. The
     /// endpoint then serves only HTTPS, with an uploaded certificate only until the automatic one is issued.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 100), extend("x-since" = 6))]
     pub domains: Option<Vec<String>>,
     /// TLS certificate in PEM format, followed by its intermediate certificates. With one, the endpoint serves only HTTPS.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 32768))]
     pub certificate: Option<String>,
     /// The certificate's private key in PEM format; stored encrypted and never returned. An update that omits it keeps the current one.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(with = "Option<String>")]
     pub private_key: Option<PrivateKey>,
     /// Context length of a request, 256..1048576 tokens; defaults to 4096, or the model's own if that is shorter.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(range(min = 256, max = 1_048_576))]
     pub context_tokens: Option<u32>,
     /// Number of requests that the model works on at once, 1..64; defaults to 2.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(range(min = 1, max = 64))]
     pub parallel_requests: Option<u32>,
     /// Requests a minute for each key, 1..1000000; defaults to 600.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(range(min = 1, max = 1_000_000))]
     pub requests_per_minute: Option<u32>,
     /// Tokens a minute for each key, 1..1000000000; defaults to 200000.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(range(min = 1, max = 1_000_000_000))]
     pub tokens_per_minute: Option<u32>,
 }
@@ -112,6 +104,7 @@ impl std::fmt::Debug for PrivateKey {
 }
 
 /// Status of a model endpoint. It is `active` only while the model answers with the current settings and keys.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -120,31 +113,24 @@ pub struct ModelEndpointStatus {
     #[serde(flatten)]
     pub status: Status,
     /// Base URL for OpenAI clients. With a certificate, it has the certificate's host name, which you must point to the endpoint.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub url: Option<String>,
     /// Address in the endpoint's network.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub address: Option<String>,
     /// Public address.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub public_address: Option<String>,
     /// The purpose of the model.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub task: Option<ModelTask>,
     /// Whether the model is a reranker, which serves `/v1/rerank` instead of embeddings.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub reranker: bool,
     /// The end of the certificate's validity. Absent while the first automatic certificate is awaited.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub certificate_expires_at: Option<Timestamp>,
     /// Whether the guest has the current settings and keys. Until then, a revoked key may still work.
     #[serde(default)]
     pub up_to_date: bool,
     /// The instance that serves the model.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub instance_ref: Option<Reference>,
     /// The reason why the last change of the model, SKUs, image, context, parallel requests or first domains was rolled back. The spec
     /// has their previous values again. The next update removes this field.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub rollback_reason: Option<String>,
 }

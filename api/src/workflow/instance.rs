@@ -8,33 +8,27 @@ use crate::{StringMap, Urn};
 /// Request body of `launch`. Exactly one of `image`, `bootVolume`, `snapshot` and `backup` is required.
 ///
 /// The boot volume is named `NAME-boot`; the NIC and the public IP are named `NAME`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct Launch {
     /// Name of the image to boot. The tenant's images take precedence over shared ones; `public/NAME` selects a shared one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
     /// Name of an existing volume to boot from.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub boot_volume: Option<String>,
     /// Name of a snapshot. All its volumes are copied.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<String>,
     /// Name of a backup. All its volumes are restored, for an instance with a new identity.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,
     /// Name of the instance SKU; defaults to the default one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub sku: Option<String>,
     /// Zone; defaults to that of existing volumes, or else the region's first.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
     /// Size of a new boot volume in GB (GiB); defaults to the size that its image proposes, or else to that of its source.
     #[serde(rename = "sizeGB", skip_serializing_if = "Option::is_none")]
     pub size_gb: Option<u32>,
     /// Name of the storage SKU of new volumes; defaults to that of their source, or else the default one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub volume_sku: Option<String>,
     /// Data volumes, at most 64.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -46,10 +40,8 @@ pub struct Launch {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ssh_key_names: Vec<String>,
     /// cloud-init user data.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub user_data: Option<UserData>,
     /// Anti-affinity group.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub anti_affinity_group: Option<String>,
     /// Labels of the instance.
     #[serde(skip_serializing_if = "StringMap::is_empty")]
@@ -122,6 +114,7 @@ pub struct NetworkOptions {
 }
 
 /// Request body of `restore`. The path names the new instance, in any workspace of the backup's tenant.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[non_exhaustive]
@@ -129,16 +122,12 @@ pub struct Restore {
     /// Name of an instance backup.
     pub backup: String,
     /// Workspace of the backup; defaults to that of the new instance. Another one requires the permission to write the backup.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub backup_workspace: Option<String>,
     /// Name of the instance SKU; defaults to the original one.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub sku: Option<String>,
     /// Name of the storage SKU of all volumes; defaults to their original ones.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub volume_sku: Option<String>,
     /// Zone; defaults to the original one.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub zone: Option<String>,
     /// Overrides for the primary NIC. Security groups given here replace all the original ones of that NIC.
     #[serde(default)]
@@ -166,12 +155,12 @@ pub struct Resize {
 }
 
 /// Request body of `rebuild`. The new boot volume inherits the size, SKU, labels, annotations and backup schedules of the old one.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct Rebuild {
     /// Name of the image, as for a launch; defaults to that of the current boot volume.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
     /// SSH public keys. If any keys or names are given, they replace the current keys.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -180,7 +169,6 @@ pub struct Rebuild {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ssh_key_names: Vec<String>,
     /// cloud-init user data that replaces the current one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub user_data: Option<UserData>,
 }
 

@@ -4,26 +4,22 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Request body of `create-nat-gateway`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct CreateNatGateway {
     /// Name of the network; defaults to `default`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub network: Option<String>,
     /// Names of the subnets whose default route is to lead to the gateway; defaults to the network's only subnet. With an empty list,
     /// no route is changed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100))]
     pub subnets: Option<Vec<String>>,
     /// Name of an unattached public IP. By default, an IPv4 address is allocated, and later released with the gateway.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub public_ip: Option<String>,
     /// Name of the security group that filters the connections.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub security_group: Option<String>,
     /// The zone; defaults to that of the first subnet, or else to the region's first.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
 }
 

@@ -100,7 +100,9 @@ fn with_warnings(state: &State, source: &str, moves: Vec<PlannedMove>, ids: &mut
         moves.iter().filter(|planned| planned.running).filter_map(|planned| planned.target.as_deref());
     let hosts: BTreeSet<&str> = targets.flat_map(|target| [source, target]).collect();
     let warning = |host: &str| {
-        ids.text(message!("migration.preview-old-agent", "The agent on host {host} is older than release 0.4.0. It ignores the network policy, does not report locked volumes, \
+        ids.text(message!(
+            "migration.preview-old-agent",
+            "The agent on host {host} is older than release 0.4.0. It ignores the network policy, does not report locked volumes, \
              and cannot migrate local volumes live under AppArmor. Upgrade it first, which does not interrupt its guests."
         ))
     };

@@ -58,8 +58,9 @@ struct TokenErrorResponse {
 /// Reads the certificate authorities in the file that a setting names.
 pub(crate) fn read_ca_file(setting: &str, path: &std::path::Path) -> Result<Vec<Certificate>, String> {
     let refuse = |why: &dyn std::fmt::Display| format!("{setting} {}: {why}", path.display());
-    let roots = Certificate::from_pem_bundle(&fs::read(path).map_err(|error| refuse(&error))?).ok();
-    let roots = roots.filter(|roots| !roots.is_empty());
+    let pem = fs::read(path).map_err(|error| refuse(&error))?;
+    let roots = Certificate::from_pem_bundle(&pem).map_err(|error| refuse(&error))?;
+    let roots = Some(roots).filter(|roots| !roots.is_empty());
     roots.ok_or_else(|| refuse(&"the file contains no certificate in PEM format"))
 }
 

@@ -154,3 +154,6 @@ impl ClientCertVerifier for Verifier {
 
     signature_methods!(verify_tls12_signature, verify_tls13_signature);
 }
+
+#[cfg(test)]
+mod tests;

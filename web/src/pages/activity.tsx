@@ -87,7 +87,7 @@ function AuditLog({ tenant, title }: { tenant?: string | undefined; title: strin
       {page?.incomplete && <p class="notice busy">{t.auditIncomplete}</p>}
       {page ? (
         page.items.length ? (
-          <Entries rows={page.items} of={title} tenant={tenant} />
+          <Entries key={tenant} rows={page.items} of={title} tenant={tenant} />
         ) : (
           <div class="empty">{t.noResults}</div>
         )
@@ -126,7 +126,7 @@ export function RecentActivity({ tenant, about, metadata }: { tenant: string; ab
   if (!rows.length) return null;
   return (
     <Section title={t.nav.activity}>
-      <Entries rows={rows} of={t.nav.activity} tenant={tenant} />
+      <Entries key={tenant} rows={rows} of={t.nav.activity} tenant={tenant} />
     </Section>
   );
 }

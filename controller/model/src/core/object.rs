@@ -59,6 +59,7 @@ pub use volume::{CustomerKey, EncryptedUpload, ImageCapture, VolumeBackups, Volu
 pub use work::{Failure, HostAssignment, ObservedState, Placement};
 
 /// One incarnation of a resource. Also its row in Postgres (`resource.body`), so changes must be backward compatible.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Object {
@@ -82,7 +83,6 @@ pub struct Object {
     /// Time at which the last request was accepted.
     pub modified_at: Timestamp,
     /// Time at which deletion was requested.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub deleted_at: Option<Timestamp>,
     /// Generation: raised by accepted requests only.
     pub resource_version: u64,
@@ -96,10 +96,8 @@ pub struct Object {
     #[serde(skip_serializing_if = "Detail::is_none", default)]
     pub detail: Detail,
     /// Record of a missed step deadline. Use [`super::transition::overdue`] to check whether it still applies.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub overdue: Option<Box<Overdue>>,
     /// The resource that it was created for, from cluster version 4 on. From version 5 on, it follows the annotation.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub owner: Option<Box<Owner>>,
 }
 
@@ -386,6 +384,7 @@ pub struct PublicIpDetail {
 }
 
 /// Internal state of a host.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct HostDetail {
@@ -394,13 +393,10 @@ pub struct HostDetail {
     /// Whether the agent is in contact with the leader.
     pub reachable: bool,
     /// Time at which `reachable` last changed; `None` if the host was never seen.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub since: Option<Timestamp>,
     /// Time at which the self-report last changed.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub reported_at: Option<Timestamp>,
     /// The key that the host's certificates must have; `None` until it has enrolled.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub identity: Option<HostCredential>,
     /// Pending operator orders for orphans on this host.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
@@ -409,16 +405,12 @@ pub struct HostDetail {
     #[serde(skip_serializing_if = "HostAddresses::is_empty", default)]
     pub addresses: HostAddresses,
     /// Set from a drain request until the host is uncordoned.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub drain: Option<Box<DrainDetail>>,
     /// Set from the start of a failover until the host is back and has no stale guests.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub fence: Option<Box<Fence>>,
     /// The reason why the fencing of this outage makes no progress.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub fence_obstacle: Option<FenceObstacle>,
     /// Present if the spec has a BMC.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub bmc: Option<rempart_api::failover::BmcStatus>,
     /// The facts for migrations that its agent last reported.
     #[serde(skip_serializing_if = "MigrationTraits::is_unknown", default)]
@@ -427,7 +419,6 @@ pub struct HostDetail {
     #[serde(skip_serializing_if = "HostUplink::is_empty", default)]
     pub uplink: HostUplink,
     /// The host's result in the last network check that it took part in.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub network_check: Option<CheckResult>,
 }
 

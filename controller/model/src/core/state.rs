@@ -337,7 +337,7 @@ impl State {
     }
 
     /// Resources directly under `parent`: in a tenant, workspace or network.
-    pub fn child_count(&self, parent: &Urn) -> u64 {
+    pub(crate) fn child_count(&self, parent: &Urn) -> u64 {
         self.children.get(parent).map_or(0, |children| children.total)
     }
 

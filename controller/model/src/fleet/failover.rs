@@ -117,7 +117,7 @@ impl State {
     }
 
     /// Returns the priority with which a resource leaves its fenced host; `Off` if only a recovery moves it.
-    pub fn failover_priority(&self, subject: &Object) -> FailoverPriority {
+    pub(crate) fn failover_priority(&self, subject: &Object) -> FailoverPriority {
         let host = subject.placement().and_then(|placement| self.host_detail(&placement.host));
         let Some(host) = host.filter(|host| !host.report.pools.is_empty()) else {
             return FailoverPriority::Off;

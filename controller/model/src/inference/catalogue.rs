@@ -113,7 +113,8 @@ impl SpecRules for ModelSpec {
 
     fn redacted(&self) -> Option<Spec> {
         let mut shown = self.hub_token.is_some().then(|| self.clone())?;
-        shown.hub_token.take().map(|_| shown.into())
+        shown.hub_token = None;
+        Some(shown.into())
     }
 
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {

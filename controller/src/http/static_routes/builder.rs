@@ -65,7 +65,7 @@ impl StaticRoute {
         StaticRoute { router: self.router.get(handler), ..self }.declare("get", access)
     }
 
-    /// Lists HEAD, which the handler of GET answers, in the `Allow` header.
+    /// Lists HEAD, which the handler of GET answers, in the `Allow` header. Call it after the methods.
     pub(super) fn head(self) -> Self {
         StaticRoute { allow: self.allow + ", HEAD", ..self }
     }

@@ -120,7 +120,7 @@ impl PlacementRule {
     }
 
     /// Returns the description without its subject: "in another zone".
-    pub fn tenant_description(self) -> String {
+    pub(crate) fn tenant_description(self) -> String {
         self.describe("").trim_start().to_owned()
     }
 }

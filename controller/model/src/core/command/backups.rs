@@ -26,20 +26,20 @@ pub struct StoredGeneration {
 }
 
 /// The result of a probe of a target or bucket.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ProbedTarget {
     /// The resource version whose settings were probed.
     pub version: u64,
     /// The cause, if it failed.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failure: Option<Failure>,
     /// Number of backups that could not be listed again, if a scan was completed.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub unlisted: Option<u32>,
 }
 
 /// A backup that a scan found in a target.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FoundBackup {
@@ -53,10 +53,8 @@ pub struct FoundBackup {
     #[serde(rename = "sizesGB")]
     pub sizes_gb: BTreeMap<Uuid, u32>,
     /// None in format 1.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub generation: Option<BackupGeneration>,
     /// The record in its index, authenticated by the leader. None in format 1.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub record: Option<BackupRecord>,
 }
 

@@ -64,6 +64,7 @@ impl ObjectReport {
 }
 
 /// A volume as its host sees it.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct VolumeReport {
@@ -76,13 +77,10 @@ pub struct VolumeReport {
     /// Whether it is on the host.
     pub present: bool,
     /// The reason that the desired state is not reached.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failure: Option<Failure>,
     /// The reason that the copy for an image has failed.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub capture_failure: Option<Failure>,
     /// The volume's snapshots, if any are desired. `None` from hosts without snapshot support.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub snapshots: Option<SnapshotsReport>,
     /// Whether the tenant holds the key, and the host does not have it.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
@@ -90,6 +88,7 @@ pub struct VolumeReport {
 }
 
 /// The snapshots that a volume has.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SnapshotsReport {
@@ -97,10 +96,8 @@ pub struct SnapshotsReport {
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub taken: Vec<TakenSnapshot>,
     /// The last restore that was done.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub restored: Option<Uuid>,
     /// The reason that a pending snapshot operation has failed.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failure: Option<Failure>,
 }
 
@@ -115,6 +112,7 @@ pub struct TakenSnapshot {
 }
 
 /// An instance as its host sees it.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct InstanceReport {
@@ -127,24 +125,19 @@ pub struct InstanceReport {
     /// Whether it is known to the host's hypervisor.
     pub present: bool,
     /// The reason that the desired state is not reached.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failure: Option<Failure>,
     /// Whether the guest is running.
     pub running: bool,
     /// Newest power generation executed.
     pub power_generation: u64,
     /// The reason that the guest is off.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub off_cause: Option<OffCause>,
     /// Whether a hardware change takes effect only at the next start. `None` from hosts that defer all changes until then, including
     /// disks.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub awaits_restart: Option<bool>,
     /// Whether the guest has had time to boot but has not requested an address on its first NIC. `None` if unknown.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub silent: Option<bool>,
     /// The managed service in the guest. `None` if there is none, or its state is unknown.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub service: Option<ServiceReport>,
 }
 

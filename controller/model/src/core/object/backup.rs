@@ -12,6 +12,7 @@ use super::{CustomerKey, Failure, InstanceSettings, Object, SnapshotVolume, Volu
 use crate::core::state::Name;
 
 /// Internal state of a backup.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupDetail {
@@ -25,21 +26,16 @@ pub struct BackupDetail {
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub others: Vec<BackupDisk>,
     /// The source instance, for an instance backup.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub instance: Option<BackedUpInstance>,
     /// Name of the target.
     pub target: Name,
     /// The tenant's own bucket, if that is the target.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub bucket: Option<Urn>,
     /// The point in time that the backup captures; `None` until the snapshot exists.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub taken_at: Option<Timestamp>,
     /// Bytes that the backup added to the target, plus those of removed predecessors. `None` until it is completely stored.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub stored_bytes: Option<u64>,
     /// Time of the last successful verification.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub verified_at: Option<Timestamp>,
     /// The last verification found parts missing or damaged.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
@@ -48,28 +44,22 @@ pub struct BackupDetail {
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub removed: bool,
     /// The reason that the host's current task failed.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failure: Option<Failure>,
     /// The generation that is being written, or that is stored. None before the snapshot exists, and in format 1.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub generation: Option<BackupGeneration>,
     /// Earlier generations, whose files are garbage.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub abandoned: Vec<BackupGeneration>,
     /// The oldest time at which an inherited chunk was last read, if the last verification read only the backup's own chunks.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub oldest_read_at: Option<Timestamp>,
     /// The next verification must read every chunk.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub needs_scrub: bool,
     /// The further settings of `instance`. None before cluster version 4.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub settings: Option<Arc<InstanceSettings>>,
     /// Uid of the schedule that created it. None before cluster version 5.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub schedule_uid: Option<Uuid>,
     /// Uid of `instance`. None before cluster version 5.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub instance_uid: Option<Uuid>,
 }
 
@@ -102,6 +92,7 @@ pub struct ScheduleDetail {
 }
 
 /// The health of a backup target or bucket since it was last saved.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TargetDetail {
@@ -109,14 +100,13 @@ pub struct TargetDetail {
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub probed: bool,
     /// The cause of the last probe's failure.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failure: Option<Failure>,
     /// Number of backups in it that belong to no known workspace or volume; none until it is scanned after a restore.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub unlisted: Option<u32>,
 }
 
 /// A volume in a backup. Each has a repository of its own.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupDisk {
@@ -130,13 +120,10 @@ pub struct BackupDisk {
     /// The volume's storage SKU, for volumes restored from this backup.
     pub sku: Reference,
     /// The boot mode, if an image specified one.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub boot: Option<BootMode>,
     /// Set if the tenant holds the key, which also applies to this backup.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub customer_key: Option<Box<CustomerKey>>,
     /// Uid of the backup whose chunks it reuses.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub base: Option<Uuid>,
 }
 

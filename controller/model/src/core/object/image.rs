@@ -8,20 +8,18 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 /// Internal state of an image.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct ImageDetail {
     /// The image's own copy of the source volume's content. `None` means a blank disk.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub content: Option<Arc<BlobSpec>>,
     /// Disk size of the source in GB.
     #[serde(rename = "sizeGB")]
     pub size_gb: u32,
     /// Uid of the source volume while its copy is pending, or if it was lost first. `None` once the image is complete.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub source: Option<Uuid>,
     /// The download, if the spec has a source file.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub download: Option<Box<ImageDownload>>,
 }
 

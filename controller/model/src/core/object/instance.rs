@@ -119,16 +119,15 @@ impl InstanceDetail {
 }
 
 /// A change that is made as soon as the guest has stopped.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct PendingChange {
     /// Whether to start the guest afterwards.
     pub start: bool,
     /// The new size.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub size: Option<PendingSize>,
     /// The new boot volume.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub boot_volume: Option<PendingBootVolume>,
     /// The change also waits for the end of a cold migration.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
@@ -187,14 +186,13 @@ pub struct PendingDataVolume {
 }
 
 /// Guest-visible identity that was given to a new instance.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct ImportedIdentity {
     /// The instance-id until the instance is reinitialized.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub instance_id: Option<String>,
     /// The initial UEFI variable store, gzip-compressed and base64-encoded.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub uefi_variables: Option<String>,
 }
 
@@ -235,10 +233,10 @@ pub enum OffCause {
 
 /// The stored form of [`InstanceDetail`]. Replicas of different releases compare the text, so keep the field order and append new
 /// fields.
+#[serde_with::skip_serializing_none]
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct StoredInstance {
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     placement: Option<Placement>,
     epoch: u64,
     host_generation: u64,
@@ -248,37 +246,27 @@ struct StoredInstance {
     #[serde(default)]
     executed_power_generation: u64,
     power_state: PowerState,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     power_state_since: Option<Timestamp>,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     off_cause: Option<OffCause>,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     hardware: Option<Hardware>,
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     changed_while_on: bool,
     #[serde(skip_serializing_if = "ThinVec::is_empty", default)]
     leaving: ThinVec<DetachingDisk>,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     request_id: Option<Uuid>,
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     adopted: bool,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     reinitialized: Option<NonZeroU16>,
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     seed_unread: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     silent: bool,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     imported: Option<Box<ImportedIdentity>>,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pending: Option<Box<PendingChange>>,
     #[serde(skip_serializing_if = "ThinVec::is_empty", default)]
     replaced: ThinVec<Uuid>,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     incoming: Option<Box<IncomingPlacement>>,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     awaited: Option<Box<AwaitedChanges>>,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     service: Option<Box<ServiceDetail>>,
 }
 

@@ -12,6 +12,7 @@ use super::{Detail, Object, PendingSize, Placement};
 use crate::core::command::InventoryKind;
 
 /// Internal state of a migration.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct MigrationDetail {
@@ -20,22 +21,18 @@ pub struct MigrationDetail {
     /// The objects that move together. An instance comes first.
     pub members: Vec<MigrationMember>,
     /// The address at which the target accepts the transfer, once it is ready.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub address: Option<String>,
     /// The power generation under which the guest ran when the transfer began.
     #[serde(skip_serializing_if = "crate::core::transition::is_zero", default)]
     pub power_generation: u64,
     /// Set once the source has been asked to abort the transfer. It may have handed over already.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub abort: Option<AbortRequest>,
     /// The source was fenced during the transfer, so the target decides: it has taken over, or it discards its copy.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub source_fenced: bool,
     /// The check that must pass before a guest is shut down; `None` until it is requested.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub preflight: Option<Preflight>,
     /// The worst effect on the guest so far; `None` if no guest ran at the request, and before cluster version 5.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub guest: Option<GuestImpact>,
     /// The stale copy is deleted, so the migration waits only for its guest to run again.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]

@@ -68,17 +68,15 @@ pub enum ProxyState {
 }
 
 /// Internal state of an automatic certificate.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CertificateDetail {
     /// The result of the last successful order, which is served until another succeeds.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub issued: Option<IssuedCertificate>,
     /// Present if the last order has failed.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failure: Option<OrderFailure>,
     /// The challenges of the latest order by the cloud's shared account, unless it has succeeded.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub challenges: Option<OrderChallenges>,
 }
 

@@ -11,6 +11,7 @@ use uuid::Uuid;
 use super::Mac;
 
 /// The settings that `BackedUpInstance` lacks. Recorded from cluster version 4 on.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct InstanceSettings {
@@ -21,10 +22,8 @@ pub struct InstanceSettings {
     /// The instance-id that cloud-init saw.
     pub instance_id: String,
     /// The anti-affinity group.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub anti_affinity_group: Option<Box<str>>,
     /// The instance's own security group.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub security_group: Option<Urn>,
     /// One item per disk of the backup.
     pub volumes: Vec<SavedMetadata>,

@@ -9,22 +9,19 @@ use uuid::Uuid;
 use super::Failure;
 
 /// Internal state of a snapshot.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct SnapshotDetail {
     /// The source volumes. All are on one host when the snapshot is taken.
     pub volumes: Vec<SnapshotVolume>,
     /// The point in time that it captures; `None` until it is taken.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub taken_at: Option<Timestamp>,
     /// Id of the restore in progress; each restore is executed once.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub restore: Option<Uuid>,
     /// The reason that the host's current operation failed.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failure: Option<Failure>,
     /// The instance that booted from one of its volumes when it was taken.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub guest: Option<SnapshotGuest>,
 }
 

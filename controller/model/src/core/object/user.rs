@@ -5,6 +5,7 @@ use rempart_api::user::AccountReset;
 use serde::{Deserialize, Serialize};
 
 /// Internal state of a user account.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UserDetail {
@@ -15,15 +16,12 @@ pub struct UserDetail {
     /// The digests of the unused recovery codes.
     pub recovery_codes: Vec<String>,
     /// The digest of the open invitation's secret, and the time of its creation.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub invitation: Option<(String, Timestamp)>,
     /// The latest resets, oldest first.
     pub resets: Vec<AccountReset>,
     /// Time at which a recovery code was last used.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub recovered_at: Option<Timestamp>,
     /// The uid of the tenant whose invitation created the account.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub invited_by: Option<uuid::Uuid>,
 }
 

@@ -11,14 +11,13 @@ use uuid::Uuid;
 use super::{CopiedFrom, Detail, Failure, HostAssignment, Object, RestoredFrom};
 
 /// Internal state of a volume.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeDetail {
     /// The initial content, from an image or an upload. `None` means blank.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub content: Option<Arc<BlobSpec>>,
     /// Firmware the content boots with, from its image.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub boot: Option<BootMode>,
     /// Host assignment and progress. The volume is bound with the first instance that uses it.
     #[serde(flatten)]
@@ -27,13 +26,11 @@ pub struct VolumeDetail {
     #[serde(rename = "realisedSizeGB", skip_serializing_if = "Option::is_none", default)]
     pub realised_size_gb: Option<u32>,
     /// The image that its host is copying it to.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub capture: Option<Box<ImageCapture>>,
     /// Whether the data is encrypted.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub encrypted: bool,
     /// Set if the tenant holds the key. Otherwise the key is derived from the root key and the volume's uid.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub customer_key: Option<Box<CustomerKey>>,
     /// Whether its host last reported that it lacks the tenant's key.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
@@ -45,16 +42,12 @@ pub struct VolumeDetail {
     #[serde(rename = "snapshotsGB", skip_serializing_if = "has_no_snapshots", default)]
     pub snapshots_gb: u32,
     /// The snapshot that it was cloned from.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub copied_from: Option<CopiedFrom>,
     /// Backup-related state.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub backups: Option<Box<VolumeBackups>>,
     /// The volume's storage pool; `None` for the host's local disk.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub pool: Option<Box<VolumePool>>,
     /// Set if `content` is a LUKS container. Both are dropped once the host has created the volume.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub encrypted_upload: Option<Box<EncryptedUpload>>,
 }
 
@@ -104,14 +97,13 @@ impl VolumeDetail {
 }
 
 /// Backup-related state of a volume. Boxed, because most volumes have none.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeBackups {
     /// The backup that it started from.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub restored_from: Option<RestoredFrom>,
     /// The point in time of the newest verified backup.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub backed_up_at: Option<Timestamp>,
 }
 

@@ -11,18 +11,16 @@ use super::IncomingPlacement;
 use crate::core::state::Name;
 
 /// The placement, desired generation and observed state of an object.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HostAssignment {
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub(super) placement: Option<Placement>,
     #[serde(rename = "hostGeneration")]
     pub(super) generation: u64,
     #[serde(default)]
     pub(super) realised: ObservedState,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub(super) request_id: Option<Uuid>,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub(super) incoming: Option<Box<IncomingPlacement>>,
 }
 
@@ -89,7 +87,7 @@ impl HostAssignment {
     }
 
     /// Removes the placement, once no host has anything of the object.
-    pub fn unbind(&mut self) {
+    pub(crate) fn unbind(&mut self) {
         self.placement = None;
     }
 
@@ -121,16 +119,15 @@ pub struct Placement {
 }
 
 /// A host's last report on an object bound to it.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct ObservedState {
     /// Newest desired generation the host has realised.
     pub generation: u64,
     /// The reason that the host has not realised the current generation.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failure: Option<Box<Failure>>,
     /// Start of the current run of failures, whatever their reasons. Recorded from cluster version 2 on.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failing_since: Option<Timestamp>,
 }
 

@@ -54,7 +54,8 @@ impl SpecRules for HostSpec {
 
     fn redacted(&self) -> Option<Spec> {
         let mut shown = self.bmc_password.is_some().then(|| self.clone())?;
-        shown.bmc_password.take().map(|_| shown.into())
+        shown.bmc_password = None;
+        Some(shown.into())
     }
 
     fn zone(&self) -> Option<&str> {

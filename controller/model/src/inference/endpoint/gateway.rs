@@ -29,7 +29,7 @@ pub struct DesiredModelGateway {
 
 impl State {
     /// Returns the configuration for the gateway of an endpoint, whose private key must be unsealed.
-    pub fn gateway_configuration(&self, endpoint: &Object) -> Option<GatewayConfiguration> {
+    pub(crate) fn gateway_configuration(&self, endpoint: &Object) -> Option<GatewayConfiguration> {
         let Spec::ModelEndpoint(spec) = &endpoint.spec else { return None };
         let file = &self.model_of(endpoint)?.file;
         let default_context = file.context_tokens.filter(|tokens| *tokens < DEFAULT_CONTEXT_TOKENS.get());

@@ -67,7 +67,8 @@ impl SpecRules for CertificateSpec {
 
     fn redacted(&self) -> Option<Spec> {
         let mut shown = self.private_key.is_some().then(|| self.clone())?;
-        shown.private_key.take().map(|_| shown.into())
+        shown.private_key = None;
+        Some(shown.into())
     }
 
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {

@@ -124,7 +124,8 @@ impl SpecRules for BackupBucketSpec {
     fn redacted(&self) -> Option<Spec> {
         // Read access to a workspace must not give write access to its bucket.
         let mut shown = self.secret_access_key.is_some().then(|| self.clone())?;
-        shown.secret_access_key.take().map(|_| shown.into())
+        shown.secret_access_key = None;
+        Some(shown.into())
     }
 
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {

@@ -19,7 +19,7 @@ const MAX_BANDWIDTH: u32 = 100_000;
 
 impl State {
     /// Returns a volume's effective limits; `None` if it has none or its SKU was deleted.
-    pub fn volume_limits(&self, volume: &Object) -> Option<VolumeLimits> {
+    pub(crate) fn volume_limits(&self, volume: &Object) -> Option<VolumeLimits> {
         let Spec::BlockStorage(spec) = &volume.spec else { return None };
         let sku = self.resolve(&spec.sku_ref, Kind::StorageSku, &volume.urn).ok()?;
         limits_of(self.get(&sku)?)
