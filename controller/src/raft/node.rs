@@ -330,17 +330,6 @@ impl Node {
         self.0.leadership.clone()
     }
 
-    /// Runs `work` whenever this replica leads, and drops it when the leadership ends. Returns if the work or the node ends.
-    pub async fn while_leading<F: Future>(&self, work: impl Fn() -> F) {
-        let mut leadership = self.leadership();
-        while leadership.wait_for(|now| now.is_me).await.is_ok() {
-            tokio::select! {
-                _ = leadership.wait_for(|now| !now.is_me) => {}
-                _ = work() => return,
-            }
-        }
-    }
-
     /// Subscribes to the membership, according to this replica's log.
     #[must_use]
     pub fn members(&self) -> watch::Receiver<Members> {
