@@ -50,7 +50,11 @@ def kinds:
     } }]
   | add;
 
-def declared: [.components.schemas[]."x-kind" | values];
+# The kinds' declarations. A column of references in the spec gets their kind as its `target`.
+def declared:
+  .components.schemas as $schemas
+  | [$schemas[] | select(."x-kind") | $schemas[.properties.spec."$ref" // "" | split("/") | last // ""].properties as $fields
+    | ."x-kind" | .columns[] |= . + ({ target: $fields[.pointer // "" | ltrimstr("/spec/")]."x-reference"[0] | values } // {})];
 def in_menu: declared | map(select(.menu)) | sort_by(.menu.position);
 def workflows: [.paths[].post | select(."x-workflow") | ."x-workflow" + { body: first(.requestBody.content[].schema) }];
 def constant($name): "export const \($name) = \(tojson) as const;";

@@ -65,7 +65,8 @@ const AUDIT_SCRIPT: &str = "return (async () => {
     const openers = [...document.querySelectorAll('main [aria-haspopup=dialog]:not([aria-disabled=true])')];
     for (const opener of arguments[0] ? new Map(openers.map((one) => [one.textContent, one])).values() : []) {
         opener.click();
-        await settle();
+        // A dialog opens a frame after it is rendered, which is late on a busy server.
+        do await settle(); while (document.querySelector('dialog:not([open], .palette)'));
         const dialog = document.querySelector('dialog[open]');
         if (!dialog) continue;
         await look(dialog);

@@ -44,6 +44,23 @@ async fn derived_pages_list_show_and_delete_a_resource() {
     browser.click("Delete").await;
     browser.sees("No resources of this type yet.").await;
     fixture.wait_until_deleted(&in_workspace(Kind::PublicIp, "out-nat")).await;
+    quota_refusal_is_shown_in_french(&fixture).await;
+}
+
+async fn quota_refusal_is_shown_in_french(fixture: &Fixture) {
+    let browser = &fixture.browser;
+    let tenant = json!({ "spec": { "owners": ["alice"], "quota": { "publicIps": 0 } } });
+    fixture.lab.operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a quota");
+    browser.click("alice · Account and settings").await;
+    browser.click("Français").await;
+    fixture.go(&format!("/document?new&ref={}", in_workspace(Kind::PublicIp, "extra"))).await;
+    let write = "const editor = document.querySelector('textarea');
+        if (!editor) return false;
+        editor.value = 'metadata: {kind: public-ip, name: extra}\\nspec: {version: IPv4}';
+        return editor.dispatchEvent(new Event('input', { bubbles: true }))";
+    browser.wait_until("the editor", write).await;
+    browser.click("Créer").await;
+    browser.sees("a droit à 0 IP publiques").await;
 }
 
 /// Creates the NAT gateway `out` with its form, which also loads the chunk that has the derived pages.
@@ -57,6 +74,12 @@ async fn create_gateway(fixture: &Fixture) {
     let pool = json!({ "spec": { "blocks": ["203.0.113.0/24"] } });
     fixture.lab.operator.put(&Urn::global(Kind::AddressPool, "public"), &pool).await.expect("a pool");
     browser.go(&fixture.sign_in_link("alice").await).await;
+    browser
+        .wait_until(
+            "the workspace in the menu",
+            "return Boolean(document.querySelector('a[href$=\"/w/w/nat-gateways\"]'))",
+        )
+        .await;
     browser.click("NAT gateways").await;
     browser.click("Create NAT gateway").await;
     browser.fill("Name", "out").await;

@@ -38,6 +38,12 @@ async fn web_console_manages_nat_gateways_and_routes() {
 
 async fn gateway_is_created(fixture: &Fixture, axe: &str) {
     let browser = &fixture.browser;
+    browser
+        .wait_until(
+            "the workspace in the menu",
+            "return Boolean(document.querySelector('a[href$=\"/w/w/nat-gateways\"]'))",
+        )
+        .await;
     browser.click("NAT gateways").await;
     browser.click("Create NAT gateway").await;
     browser.fill("Name", "out").await;

@@ -73,7 +73,7 @@ export function Document() {
           error.fieldErrors.map(({ pointer, reason }) => ({ line: lineOf(pointer), field: nameOf(pointer), reason })),
         );
       }
-      const now = error instanceof Problem && error.status === 412 ? await get<Resource>(apiPath(ref)) : undefined;
+      const now = current && error instanceof Problem && error.status === 412 ? await get<Resource>(apiPath(ref)) : undefined;
       if (!current || !now || now.metadata.resourceVersion === current.metadata.resourceVersion) throw error;
       setChanged({ now, by: differences(bodyOf(current), bodyOf(now)) });
     }

@@ -1,5 +1,6 @@
 // French API messages by id. `../translate.ts` describes the placeholders.
 
+import { quotaNouns } from "../quota-nouns";
 import balancers from "./balancers.json";
 import certificates from "./certificates.json";
 import consoles from "./consoles.json";
@@ -20,6 +21,7 @@ import uploads from "./uploads.json";
 import workflows from "./workflows.json";
 
 export const messages = {
+  ...quotaNouns("fr"),
   ...errors,
   ...networks,
   ...routing,
