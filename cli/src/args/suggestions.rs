@@ -1,9 +1,11 @@
 //! Suggests Rempart's equivalents for commands and names that users know from other tools.
 
+use clap::Subcommand as _;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use rempart_api::{Kind, abridge};
 
+use crate::commands::create;
 use crate::plumbing::failure::Failure;
 use crate::plumbing::kinds;
 
@@ -236,6 +238,7 @@ fn suggest(unknown: &str, next: Option<&str>, name: Option<&str>) -> Option<Stri
         Some("migrate") if kind == Kind::Instance => format!("rempart migrate {name}"),
         Some("migrate") if kind == Kind::BlockStorage => format!("rempart migrate {name} --volume"),
         Some("grow" | "resize" | "extend") if kind == Kind::BlockStorage => format!("rempart grow {name} GB"),
+        Some("create") if !create::Command::has_subcommand(word) => "rempart apply -f FILE".to_owned(),
         Some("list" | "ls") | None => format!("rempart list {}", kinds::plural(kind)),
         Some(verb) if VERBS.contains(&verb) => {
             format!("rempart {} {word} {name}", verb.replace("show", "get"))
@@ -271,6 +274,7 @@ mod tests {
             ("rempart vms", "rempart list instances?"),
             ("rempart -t acme server start web-1", "rempart start web-1?"),
             ("rempart volumes create data", "rempart create volume data?"),
+            ("rempart roles create reader", "rempart apply -f FILE"),
             ("rempart snapshots ls", "rempart list snapshots?"),
             ("rempart vm new web", "rempart run NAME"),
             ("rempart reboot web-1", "rempart restart NAME?"),
