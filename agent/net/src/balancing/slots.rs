@@ -45,11 +45,11 @@ const fn mix(number: u64) -> u64 {
 #[test]
 fn members_get_even_shares_and_keep_their_slots_when_another_leaves() {
     let all: Vec<IpAddr> = (1..=64).map(|last| IpAddr::from([10, 0, 0, last])).collect();
-    for count in [4, 10, 16, 64] {
+    for (count, allowed) in [(4, 48..=80), (10, 77..=128), (16, 48..=80), (64, 43..=85)] {
         let table: Vec<IpAddr> = assign(&all[..count], size(count)).collect();
         for member in &all[..count] {
-            let percent = 100 * count * table.iter().filter(|owner| *owner == member).count() / table.len();
-            assert!((64..=136).contains(&percent), "{member} has {percent} % of its share among {count}");
+            let share = table.iter().filter(|owner| *owner == member).count();
+            assert!(allowed.contains(&share), "{member}, one of {count}, has {share} slots");
         }
     }
     let members = &all[..10];
