@@ -60,12 +60,12 @@ pub(super) async fn explain(
                 urn.name()
             ))
         }
-_ => {
-// The server names the resource whose field is at fault, even if that is the workflow's subject.
-let subject = with_full_names(&format!("{urn}: "));
-let failure = explain_option(workflow, problem, failure.next(unchanged));
-Failure { text: failure.text.replacen(&subject.repeat(2), &subject, 1), ..failure }
-}
+        _ => {
+            // The server names the resource whose field is at fault, even if that is the workflow's subject.
+            let subject = with_full_names(&format!("{urn}: "));
+            let failure = explain_option(workflow, problem, failure.next(unchanged));
+            Failure { text: failure.text.replacen(&subject.repeat(2), &subject, 1), ..failure }
+        }
     }
 }
 
