@@ -60,7 +60,7 @@ test-tools: setup
 	@scripts/stage "test tools" scripts/test-tools
 
 .PHONY: release
-release: ## Build with PGO and BOLT, and print the directory of the binaries (an hour the first time; PROFILE=DIRECTORY: see scripts/release)
+release: ## Build with LTO, PGO and BOLT, and print the directory of the binaries (hours the first time; PROFILE=DIRECTORY: see scripts/release)
 	@scripts/setup --release
 	scripts/release $(CARGO) --locked
 
@@ -69,14 +69,18 @@ release: ## Build with PGO and BOLT, and print the directory of the binaries (an
 web: setup ## Build the web console into target/web
 	@scripts/stage "web console and manual" sh -c 'scripts/web && scripts/manual'
 
-# PROGRAMS=DIRECTORY: use prebuilt binaries.
+# A shell command that builds optimised binaries and prints their directory. Its argument selects them, unless PGO is set.
+ifeq ($(filter-out 0 no false,$(PGO)),)
+build_optimised = $(CARGO) build --release --locked --workspace $(1) >&2 && realpath $(TARGET)/release
+else
+build_optimised = scripts/setup --release >&2 && scripts/release $(CARGO) --locked
+endif
+
+PACKAGED := rempart rempart-agent rempart-controller rempart-demo rempart-restore terraform-provider-rempart
 .PHONY: packages
-packages: ## Build the Debian packages of a release, with checksums and SBOMs (PROGRAMS=DIRECTORY packages prebuilt binaries)
-	@scripts/setup --release
-	scripts/web
-	scripts/manual
-	programs=$(PROGRAMS); \
-	scripts/packages "$${programs:-$$(scripts/release $(CARGO) --locked)}" $(TARGET)/packages
+packages: web ## Build the Debian packages, with checksums and SBOMs (PGO=1 builds as `make release` does; PROGRAMS=DIRECTORY packages prebuilt binaries)
+	programs=$(or $(PROGRAMS),$$($(call build_optimised,$(PACKAGED:%=--bin=%)))) && \
+	scripts/packages "$$programs" $(TARGET)/packages
 
 # ENGINE=PATH: a source tree or an installation of llama.cpp. The default, conda-forge's build, uses few of a modern CPU's instructions.
 ENGINE_PATH := $(patsubst ~/%,$(HOME)/%,$(ENGINE))
@@ -90,9 +94,8 @@ endpoint-image: setup ## Build and test the image for model endpoints, and print
 		REMPART_GATEWAY=$(TARGET)/release/rempart-model-gateway images/build model-endpoint$(if $(filter-out 0 no false,$(GPU)),-gpu)
 
 .PHONY: bench
-bench: ## Benchmark release builds: requests, simulated hosts, memory, guest start, failover, packets (docs/reference/performance.md)
-	@scripts/setup --release
-	programs=$$(scripts/release $(CARGO) --locked); \
+bench: setup ## Benchmark release builds: requests, simulated hosts, memory, guest start, failover, packets (PGO=1 as for packages)
+	programs=$$($(call build_optimised)); \
 	REMPART_PROGRAMS=$$programs $(CARGO) test --release --locked -p rempart-tests --test bench -- --ignored --nocapture; \
 	REMPART_PROGRAMS=$$programs $(CARGO) test --release --locked -p rempart-tests --test e2e ::figures:: -- --ignored --nocapture --test-threads=1; \
 	$(CARGO) test --release --locked -p rempart-net --test packets -- --ignored --nocapture --test-threads=1
