@@ -13,6 +13,7 @@
 //! Invariants: keys and credentials never reach this host's disk; a backup is never written to the disk that holds the volumes,
 //! unless an operator allowed it.
 
+mod full_reads;
 mod probe;
 mod repositories;
 mod tasks;
@@ -70,6 +71,8 @@ pub struct Backups {
     runtime: Handle,
     /// Rate limit for reading volumes, in bytes per second.
     rate_limit: u64,
+    /// Days between the backups that read a whole volume.
+    full_read_days: u16,
     /// Networks in which tenants' buckets are allowed, in addition to public addresses.
     bucket_networks: Vec<IpNet>,
 }
@@ -83,6 +86,7 @@ impl Backups {
             stop,
             runtime: Handle::current(),
             rate_limit: u64::from(mib_per_second) << 20,
+            full_read_days: 0,
             bucket_networks: Vec::new(),
         }
     }
@@ -93,8 +97,16 @@ impl Backups {
         Self { bucket_networks, ..self }
     }
 
+    /// Reads only the changes of volumes, except once in so many days.
+    #[must_use]
+    pub fn with_full_read_days(self, full_read_days: u16) -> Self {
+        Self { full_read_days, ..self }
+    }
+
     /// Runs backup tasks until shutdown.
     pub async fn run(self, ledger: SharedLedger) {
+        // An alert sees the first increase only if the counter was exported before.
+        metrics::counter!("rempart_agent_backup_untracked_chunks_total").increment(0);
         tokio::join!(self.serve(&ledger, false), self.serve(&ledger, true));
     }
 

@@ -118,6 +118,9 @@ pub struct Arguments {
     /// Maximum rate at which volumes are read for backups, in MiB per second.
     #[arg(long, env = "REMPART_AGENT_BACKUP_MIB_PER_SECOND", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     pub backup_mib_per_second: u32,
+    /// Days between the backups that read a whole volume to check the tracking of its changes; with 0, every backup does.
+    #[arg(long, env = "REMPART_AGENT_BACKUP_FULL_READ_DAYS", default_value_t = 30)]
+    pub backup_full_read_days: u16,
     /// Comma-separated networks in which tenants' own backup buckets are allowed, with or without TLS, in addition to public
     /// addresses.
     #[arg(long, env = "REMPART_AGENT_BUCKET_NETWORKS", value_delimiter = ',')]

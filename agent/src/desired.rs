@@ -269,6 +269,9 @@ pub struct Snapshot {
     /// Whether a running guest freezes its file systems for the snapshot.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub quiesce: bool,
+    /// Whether the snapshot is a backup's, and the changes after it are to be tracked.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub track_changes: bool,
 }
 
 /// A request to roll a volume back to a snapshot.

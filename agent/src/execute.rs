@@ -21,6 +21,7 @@ use uuid::Uuid;
 mod overlay;
 mod quiesce;
 mod snapshot;
+mod tracking;
 mod uefi_sync;
 mod uefi_variables;
 mod volume_access;
@@ -185,6 +186,8 @@ impl Executor {
             Action::GrowVolume { volume, size_bytes } => self.disks.volume(*volume)?.grow(*size_bytes)?,
             Action::GrowRunning { instance, volume, size_bytes } => {
                 self.check_responding(*volume)?;
+                // QEMU refuses to resize a disk with an inconsistent bitmap.
+                self.stop_tracking(*volume, Some(*instance));
                 self.reload_after(&[*volume], self.hypervisor.grow_disk(*instance, *volume, *size_bytes))?;
             }
             Action::CopySnapshot { from, volume, size_bytes, base } => {

@@ -12,6 +12,7 @@
 //!   volumes/<uid>.qcow2           0711  directory; files 0600, libvirt hands them to QEMU's user; or links into a pool (see `disk::pool`)
 //!   volumes/<uid>.rbd                   a link to the connection through which a volume in Ceph is reached (see `disk::volumes`)
 //!   volumes/<uid>.qcow2.overlay         a guest's writes during a live migration (see `disk::overlay`)
+//!   volumes/<uid>.changes               the chunks that changed between backups (see `disk::changes`)
 //!   volumes/<uid>.nvram/          0700  UEFI variables of a boot volume and its snapshots (see `disk::saved_variables`)
 //!   captures/<volume>.<image>.qcow2  0700  copies of volumes to be uploaded as images; files 0600
 //!   pools/<name>/                 0700  connections to Ceph, written by `rempart-agent ceph`
@@ -251,6 +252,11 @@ impl DataDir {
 /// Returns the directory of the UEFI variables that are saved with the volume at `volume_file`.
 pub fn saved_variables_dir(volume_file: &Path) -> PathBuf {
     volume_file.with_extension("nvram")
+}
+
+/// Returns the path of the change journal of the volume at `volume_file`. It stays on this host, even if that path is a link.
+pub fn change_journal_file(volume_file: &Path) -> PathBuf {
+    volume_file.with_extension("changes")
 }
 
 /// The suffix that an overlay adds to the name of its volume's file.

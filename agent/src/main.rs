@@ -194,7 +194,8 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let source = ImageSource::new(controllers.clone(), stop.clone());
     let backups =
         Backups::new(controllers.clone(), volumes.clone(), arguments.backup_mib_per_second, stop.clone())
-            .allowing(arguments.bucket_networks);
+            .allowing(arguments.bucket_networks)
+            .with_full_read_days(arguments.backup_full_read_days);
     tokio::spawn(backups.clone().run(ledger.clone()));
     let disks = Arc::new(LocalDisks {
         volumes: volumes.clone(),

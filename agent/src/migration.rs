@@ -217,7 +217,7 @@ impl Migrations {
                 return Err(MigrationError::Waiting("an operator to quarantine the stale copy"));
             }
         }
-        self.context.libvirt.remove_sockets(migration.uid)?;
+        self.context.libvirt.run_dir.remove_sockets(migration.uid)?;
         self.locks.lock().remove(&migration.uid);
         self.context.executor.ledger.lock().forget_migration(migration.uid)?;
         self.context.notify.notify_one();

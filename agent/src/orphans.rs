@@ -280,6 +280,7 @@ fn execute_order(
             durable::sync_directory(&host.data.quarantine_dir())?;
             let data = &host.data;
             let (volume, quarantined) = (data.volume_file(uid), quarantine_dir.join(QUARANTINED_VOLUME));
+            durable::remove(&layout::change_journal_file(&volume))?;
             quarantine(&layout::saved_variables_dir(&volume), &layout::saved_variables_dir(&quarantined))?;
             quarantine(&layout::overlay_file(&volume), &layout::overlay_file(&quarantined))?;
             quarantine(&volume, &quarantined)?;

@@ -302,6 +302,9 @@ pub struct BackupStatus {
     /// New data that this backup added to the repository, in MB (MiB).
     #[serde(rename = "storedMB", skip_serializing_if = "Option::is_none", default)]
     pub stored_mb: Option<u64>,
+    /// Data that this backup read from its volumes, in MB (MiB): the changed chunks, or the whole size after a full read. Absent if unknown.
+    #[serde(rename = "readMB")]
+    pub read_mb: Option<u64>,
     /// Storage SKU of the first volume.
     pub sku_ref: Reference,
     /// Name of the backup target or bucket that holds the backup.

@@ -274,8 +274,8 @@ impl BackupsRpc for BackupDispatcher {
         self.check_leads()?;
         let report = request.into_inner();
         let backup = uid(&report.backup_uid)?;
-        let event = events::event(&self.0.sealer, report.event)?;
         let state = self.0.replica.state();
+        let event = events::event(&self.0.sealer, state.core().version, report.event)?;
         if matches!(&event, BackupEvent::Found(found) if !is_forgotten(&state, found)) {
             return Ok(Response::new(wire::ReportResponse {}));
         }

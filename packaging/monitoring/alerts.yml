@@ -169,6 +169,13 @@ groups:
         annotations:
           summary: '{{ $value }} volumes have no recent backup despite a backup schedule'
           symptom: docs/operating/symptoms.md#backups-missing
+      - alert: RempartUntrackedChanges
+        expr: increase(rempart_agent_backup_untracked_chunks_total[1d]) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: A backup on {{ $labels.instance }} found changes that earlier backups may lack
+          symptom: docs/operating/symptoms.md#untracked-changes
       - alert: RempartDrainBlocked
         expr: >-
           max by (host, zone) (rempart_host_drain_guests) > 0

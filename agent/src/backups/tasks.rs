@@ -1,13 +1,13 @@
 //! The three tasks on a backup: store, check and remove. Each returns the events to report, by the uid of their backup.
 
-use super::Backups;
 use super::repositories::{self, BackupError};
+use super::{Backups, full_reads};
 use crate::disk::driver::VolumeDriver;
 use crate::disk::snapshot_reader::SnapshotReader;
 use rempart_proto::backup::v1 as wire;
 use rempart_proto::backup::v1::report_request::Event;
 use rempart_vault::index::{IndexHeader, InstanceConfig};
-use rempart_vault::{BackupId, GcOutcome, Lineage};
+use rempart_vault::{BackupId, BackupOutcome, GcOutcome, Lineage};
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
@@ -33,9 +33,11 @@ impl Backups {
             }
             let base = repositories::generation(disk.base.as_ref())?;
             let socket = self.volumes.data.backup_socket(of_tenants);
-            let open = move |driver| {
-                SnapshotReader::open(driver, snapshot, &socket)?.for_backup(base).map_err(io::Error::other)
-            };
+            let lineage = generation.map(|generation| Lineage { generation, base });
+            let verifies_tracking =
+                lineage.is_some_and(|lineage| full_reads::is_due(lineage, volume, self.full_read_days));
+            let open =
+                move |driver| SnapshotReader::for_backup(driver, snapshot, &socket, base, verifies_tracking);
             let source = self.with_driver(volume, open).await?;
             let size_bytes = source.size_bytes;
             // Without a generation, a new size cannot be reported, and the controllers would restore to a volume that is too small.
@@ -52,7 +54,6 @@ impl Backups {
                 recipient: None,
                 record: generation.map(|_| task.record.clone()),
             };
-            let lineage = generation.map(|generation| Lineage { generation, base });
             let stats = repository.take(head, lineage, source, Some(self.rate_limit)).await?;
             if let Some(generation) = generation {
                 self.with_driver(volume, move |driver| {
@@ -60,8 +61,11 @@ impl Backups {
                 })
                 .await?;
             }
-            metrics::counter!("rempart_agent_backup_stored_bytes_total").increment(stats.new_bytes);
-            tracing::info!(%volume, backup = %snapshot, new_bytes = stats.new_bytes, "backup completed");
+            record_outcome(volume, snapshot, &stats);
+            stored.reads.push(wire::DiskRead {
+                bytes: stats.read_bytes,
+                found_untracked_changes: stats.untracked_chunks > 0,
+            });
             stored.new_bytes += stats.new_bytes;
             stored.sizes_bytes.push(size_bytes);
             stored.found_damage |= stats.found_damage;
@@ -155,6 +159,18 @@ impl Backups {
             }
         }
         Ok(vec![(task.backup_uid.clone(), Event::Removed(wire::Removed {}))])
+    }
+}
+
+/// Adds a stored disk to the log and the metrics.
+fn record_outcome(volume: Uuid, backup: Uuid, outcome: &BackupOutcome) {
+    let BackupOutcome { new_bytes, read_bytes, untracked_chunks, .. } = *outcome;
+    metrics::counter!("rempart_agent_backup_stored_bytes_total").increment(new_bytes);
+    metrics::counter!("rempart_agent_backup_read_bytes_total").increment(read_bytes.unwrap_or(0));
+    metrics::counter!("rempart_agent_backup_untracked_chunks_total").increment(untracked_chunks);
+    tracing::info!(%volume, %backup, new_bytes, read_bytes, "backup completed");
+    if untracked_chunks > 0 {
+        tracing::error!(%volume, %backup, untracked_chunks, "a full read found untracked changes; earlier backups may lack them");
     }
 }
 

@@ -252,6 +252,7 @@ fn snapshot(message: wire::Snapshot) -> Result<Snapshot, String> {
         volumes: message.volume_uids.iter().map(|volume| uid(volume)).collect::<Result<_, _>>()?,
         taken: message.taken,
         quiesce: message.quiesce,
+        track_changes: message.track_changes,
     })
 }
 

@@ -4,6 +4,7 @@
 //! the snapshot or volume that they belong to exists.
 
 use super::DiskError;
+use super::bitmaps::DirtyBitmaps;
 use super::saved_variables::SavePoint;
 use super::source::DiskSource;
 use super::tool_image::ToolImage;
@@ -85,6 +86,10 @@ pub trait VolumeDriver: Send + Sync {
         _base: Generation,
     ) -> Result<Option<Vec<Range<u64>>>, DiskError> {
         Ok(None)
+    }
+    /// Returns the volume's dirty bitmaps, for use while no guest has it open; `None` if the storage tracks changes without them.
+    fn bitmaps(&self) -> Option<Box<dyn DirtyBitmaps + '_>> {
+        None
     }
     /// Records that a snapshot was stored as `backup`, for [`VolumeDriver::changes_since`].
     fn record_backup(&self, _snapshot: Uuid, _backup: Generation) -> Result<(), DiskError> {

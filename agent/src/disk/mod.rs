@@ -14,8 +14,10 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use uuid::Uuid;
 
+pub mod bitmaps;
 pub mod capture;
 pub mod ceph;
+pub(crate) mod changes;
 pub mod driver;
 pub mod fetch;
 pub mod image;

@@ -4,15 +4,17 @@
 
 use super::tool_image::ToolImage;
 use std::io::{self, Read as _, Write as _};
-use std::ops::Range;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+mod status;
 mod write;
 
+use status::MetaContext;
+pub(crate) use status::read_bitmap;
 pub(crate) use write::NbdWriter;
 
 /// Timeouts for qemu-nbd to start listening, and to reply.
@@ -30,20 +32,12 @@ const STRUCTURED_REPLY: u32 = 8;
 const SET_META_CONTEXT: u32 = 10;
 const ACKNOWLEDGED: u32 = 1;
 const INFORMATION: u32 = 3;
-/// The metadata context that reports allocated ranges.
-const ALLOCATION: &[u8] = b"base:allocation";
 const REQUEST: u32 = 0x2560_9513;
 const CHUNK: u32 = 0x668e_33ef;
 const DISCONNECT: u16 = 2;
-const BLOCK_STATUS: u16 = 7;
 const LAST: u16 = 1;
 const DATA: u16 = 1;
 const HOLE: u16 = 2;
-const STATUS: u16 = 5;
-/// Extent flag: the range reads as zeroes.
-const ZEROES: u32 = 2;
-/// Bytes covered by one block status request.
-const STRETCH: u64 = 1 << 30;
 /// Chunk types at or above this value are errors.
 const ERROR: u16 = 1 << 15;
 
@@ -70,10 +64,10 @@ impl Drop for NbdExport {
 impl NbdExport {
     /// Opens a disk for reading. Only one export at a time may use `socket`.
     pub(crate) fn open(image: &ToolImage, socket: &Path) -> io::Result<Self> {
-        Self::start(&["--read-only"], image, socket)
+        Self::start(&["--read-only"], image, socket, MetaContext::Allocation)
     }
 
-    fn start(flags: &[&str], image: &ToolImage, socket: &Path) -> io::Result<Self> {
+    fn start(flags: &[&str], image: &ToolImage, socket: &Path, context: MetaContext<'_>) -> io::Result<Self> {
         let mut command = Command::new("qemu-nbd");
         command.args(flags);
         match std::fs::remove_file(socket) {
@@ -93,7 +87,7 @@ impl NbdExport {
         let mut export = Self { process: tool, socket: socket.to_path_buf(), stream: None, size_bytes: 0 };
         let mut stream = export.connect()?;
         stream.set_read_timeout(Some(IO_TIMEOUT))?;
-        match handshake(&mut stream) {
+        match handshake(&mut stream, context) {
             Ok(size_bytes) => {
                 (export.size_bytes, export.stream) = (size_bytes, Some(stream));
                 Ok(export)
@@ -110,55 +104,6 @@ impl NbdExport {
     /// Returns the size of the disk.
     pub(crate) fn size_bytes(&self) -> u64 {
         self.size_bytes
-    }
-
-    /// Returns the ranges that may hold non-zero data, without reading them.
-    pub(crate) fn data(&mut self) -> io::Result<Vec<Range<u64>>> {
-        let mut found: Vec<Range<u64>> = Vec::new();
-        let mut at = 0;
-        while at < self.size_bytes {
-            let length = u32::try_from(STRETCH.min(self.size_bytes - at)).map_err(io::Error::other)?;
-            let start = at;
-            for (length, flags) in self.status(at, length)? {
-                let end = (at + u64::from(length)).min(self.size_bytes);
-                match found.last_mut() {
-                    _ if flags & ZEROES != 0 => {}
-                    Some(last) if last.end == at => last.end = end,
-                    _ => found.push(at..end),
-                }
-                at = end;
-            }
-            if at == start {
-                return Err(protocol_error());
-            }
-        }
-        Ok(found)
-    }
-
-    /// Returns the lengths and flags of the extents at `offset`.
-    fn status(&mut self, offset: u64, length: u32) -> io::Result<Vec<(u32, u32)>> {
-        let stream = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
-        stream.write_all(&request(BLOCK_STATUS, offset, length))?;
-        let mut found = Vec::new();
-        loop {
-            let (flags, reply_type, length) = chunk(stream)?;
-            match reply_type {
-                // The context id, then 8 bytes per extent.
-                STATUS if length % 8 == 4 && length <= 16 << 20 => {
-                    take::<4>(stream)?;
-                    for _ in 0..length / 8 {
-                        let [length, flags] = [take(stream)?, take(stream)?].map(u32::from_be_bytes);
-                        found.push((length, flags));
-                    }
-                }
-                0 if length == 0 => {}
-                reply_type if reply_type >= ERROR => return Err(refusal(stream, length)),
-                _ => return Err(protocol_error()),
-            }
-            if flags & LAST != 0 {
-                return Ok(found);
-            }
-        }
     }
 
     fn connect(&mut self) -> io::Result<UnixStream> {
@@ -268,7 +213,7 @@ fn request(command: u16, offset: u64, length: u32) -> Vec<u8> {
 }
 
 /// Negotiates structured replies and opens the only export. Returns its size in bytes.
-fn handshake(stream: &mut UnixStream) -> io::Result<u64> {
+fn handshake(stream: &mut UnixStream, context: MetaContext<'_>) -> io::Result<u64> {
     let greeting: [u8; 18] = take(stream)?;
     if greeting[..16] != GREETING[..] {
         return Err(protocol_error());
@@ -277,8 +222,10 @@ fn handshake(stream: &mut UnixStream) -> io::Result<u64> {
     stream.write_all(&3_u32.to_be_bytes())?;
     send_request(stream, STRUCTURED_REPLY, &[])?;
     // Select this one context for the default (unnamed) export.
+    let name = context.name();
+    let length = u32::try_from(name.len()).map_err(io::Error::other)?;
     let context =
-        [&0_u32.to_be_bytes()[..], &1_u32.to_be_bytes(), &15_u32.to_be_bytes(), ALLOCATION].concat();
+        [&0_u32.to_be_bytes()[..], &1_u32.to_be_bytes(), &length.to_be_bytes(), name.as_bytes()].concat();
     send_request(stream, SET_META_CONTEXT, &context)?;
     // The default export, with no additional information requests.
     let go_reply = send_request(stream, GO, &[0; 6])?;

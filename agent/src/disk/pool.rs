@@ -115,8 +115,9 @@ pub fn link(file: &Path, link: &Path) -> io::Result<()> {
     durable::sync_directory(durable::parent(link)?)
 }
 
-/// Removes this host's link to a pooled volume, if it has one.
+/// Removes this host's link to a pooled volume, if it has one, and its journal of that volume's changes.
 pub fn unlink_volume(data: &DataDir, volume: Uuid) -> io::Result<()> {
+    durable::remove(&crate::layout::change_journal_file(&data.volume_file(volume)))?;
     unlink(&data.volume_file(volume)).and_then(|()| unlink(&data.rbd_link(volume)))
 }
 

@@ -19,6 +19,7 @@ pub(crate) struct SnapshotReader {
     written: Option<Vec<Range<u64>>>,
     /// The ranges that differ from the base of the backup, if known.
     changed: Option<Vec<Range<u64>>>,
+    verifies_tracking: bool,
     uefi_variables: Option<Vec<u8>>,
 }
 
@@ -26,26 +27,56 @@ impl SnapshotReader {
     /// Opens a snapshot. Only one reader at a time may use `socket`.
     pub(crate) fn open(driver: Box<dyn VolumeDriver>, snapshot: Uuid, socket: &Path) -> io::Result<Self> {
         let view = driver.open_snapshot(snapshot).map_err(io::Error::other)?;
-        let export = NbdExport::open(&view.image, socket)?;
+        // The reader bypasses the image lock, and fails if it meets a list of bitmaps that the file's writer is just moving.
+        let open = || NbdExport::open(&view.image, socket);
+        let export = open().or_else(|error| if driver.bitmaps().is_some() { open() } else { Err(error) })?;
         if export.size_bytes() < view.size_bytes {
             return Err(io::Error::other("the volume was rolled back while its snapshot was being opened"));
         }
         let size_bytes = view.size_bytes;
-        Ok(Self { driver, snapshot, export, size_bytes, written: None, changed: None, uefi_variables: None })
+        Ok(Self {
+            driver,
+            snapshot,
+            export,
+            size_bytes,
+            written: None,
+            changed: None,
+            verifies_tracking: false,
+            uefi_variables: None,
+        })
     }
 
-    /// Prepares a backup on top of `base`: finds the ranges that need not be read, and the saved UEFI variables.
-    pub(crate) fn for_backup(self, base: Option<Generation>) -> Result<Self, super::DiskError> {
-        let Self { driver, snapshot, .. } = &self;
-        let changed = base.map(|base| driver.changes_since(*snapshot, base)).transpose()?.flatten();
-        let encoded = driver.uefi_variables(super::saved_variables::SavePoint::Snapshot(*snapshot))?;
+    /// Opens a snapshot for a backup on top of `base`: also finds the ranges that need not be read, and the saved UEFI variables.
+    pub(crate) fn for_backup(
+        driver: Box<dyn VolumeDriver>,
+        snapshot: Uuid,
+        socket: &Path,
+        base: Option<Generation>,
+        verifies_tracking: bool,
+    ) -> io::Result<Self> {
+        let changed = base.and_then(|base| {
+            driver.changes_since(snapshot, base).unwrap_or_else(|error| {
+                tracing::warn!(%snapshot, %error, "the volume's changes are unknown, so the backup reads all of it");
+                None
+            })
+        });
+        let encoded = driver
+            .uefi_variables(super::saved_variables::SavePoint::Snapshot(snapshot))
+            .map_err(io::Error::other)?;
         // Damaged variables are left out, so that the disk is still backed up.
         let uefi_variables =
             encoded.as_deref().map(super::uefi_variables::decode).transpose().unwrap_or_else(|error| {
                 tracing::warn!(%snapshot, %error, "the snapshot's UEFI variables are damaged; omitting them");
                 None
             });
-        Ok(Self { written: driver.written_ranges(*snapshot)?, changed, uefi_variables, ..self })
+        let written = driver.written_ranges(snapshot).map_err(io::Error::other)?;
+        Ok(Self {
+            written,
+            changed,
+            verifies_tracking,
+            uefi_variables,
+            ..Self::open(driver, snapshot, socket)?
+        })
     }
 
     /// Returns the size with which the snapshot is shown, and the ranges of it that may hold data, without reading them.
@@ -74,6 +105,10 @@ impl SourceDisk for SnapshotReader {
         self.uefi_variables.clone()
     }
 
+    fn verifies_tracking(&self) -> bool {
+        self.verifies_tracking
+    }
+
     fn is_unchanged(&self, range: Range<u64>) -> bool {
         excludes(self.changed.as_deref(), &range)
     }
@@ -81,9 +116,5 @@ impl SourceDisk for SnapshotReader {
 
 /// Returns whether the sorted `ranges` are known, and none overlaps `range`.
 fn excludes(ranges: Option<&[Range<u64>]>, range: &Range<u64>) -> bool {
-    ranges.is_some_and(|ranges| {
-        ranges
-            .get(ranges.partition_point(|other| other.end <= range.start))
-            .is_none_or(|next| next.start >= range.end)
-    })
+    ranges.is_some_and(|ranges| !super::changes::overlaps(ranges, range))
 }

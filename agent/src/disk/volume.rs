@@ -12,11 +12,11 @@ use super::{DiskError, snapshots};
 use crate::desired::ImageFormat;
 use crate::durable;
 use rempart_image_format::{HEADER_WINDOW_BYTES, Header};
-use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::fs::{CWD, MemfdFlags, RenameFlags, memfd_create, renameat_with};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
-use std::io::{self, Read};
+use std::io::{self, Read, Seek as _};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStderr, Command, ExitStatus, Stdio};
@@ -159,9 +159,27 @@ pub(super) fn sync(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
+/// Returns qemu-img's description of a file that no guest has open. This needs no key.
+pub(super) fn info(path: &Path) -> io::Result<serde_json::Value> {
+    // Unlike a pipe, a file cannot fill up while the caller waits for the tool.
+    let mut output = File::from(memfd_create("qemu-img", MemfdFlags::CLOEXEC)?);
+    let mut command = bare_qemu_img("info");
+    command.args(["-f", "qcow2", "--output=json"]).arg(path).stdout(output.try_clone()?);
+    run("info", &mut command, ToolLimits::SHORT).map_err(io::Error::other)?;
+    output.rewind()?;
+    Ok(serde_json::from_reader(io::BufReader::new(output))?)
+}
+
 pub(super) fn qemu_img(verb: &str) -> Command {
+    let mut command = bare_qemu_img(verb);
+    command.arg("-q");
+    command
+}
+
+/// Returns the command for a verb that has no option `-q`. Its output is discarded.
+pub(super) fn bare_qemu_img(verb: &str) -> Command {
     let mut command = Command::new("qemu-img");
-    command.arg(verb).arg("-q");
+    command.arg(verb).stdout(Stdio::null());
     command
 }
 
@@ -194,7 +212,6 @@ fn run_once(verb: &'static str, command: &mut Command, bounds: ToolLimits) -> Re
         // Each of librbd's threads would reserve an arena, and together they would exceed the limit on address space.
         .env("MALLOC_ARENA_MAX", "2")
         .stdin(Stdio::null())
-        .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()
         .map_err(|error| failed(error.to_string()))?;

@@ -19,6 +19,15 @@ impl Executor {
             self.disks.volume(*volume)?.prepare_snapshot(snapshot)?;
             self.save_uefi_variables(*volume, snapshot)?;
         }
+        self.with_checkpoints(snapshot, volumes, || self.take_prepared_snapshot(snapshot, volumes, quiesce))
+    }
+
+    fn take_prepared_snapshot(
+        &self,
+        snapshot: Uuid,
+        volumes: &[(Uuid, Option<Uuid>)],
+        quiesce: bool,
+    ) -> Result<(), ActionError> {
         for (volume, _) in volumes.iter().filter(|(_, guest)| guest.is_none()) {
             self.disks.volume(*volume)?.take_snapshot(snapshot)?;
         }

@@ -99,7 +99,7 @@ impl Migrations {
     fn connect_locally(&self, migration: &Migration, purpose: Purpose) -> Result<UnixStream> {
         let instance = migration.instance().ok_or(MigrationError::NotLive)?;
         if purpose == Purpose::Control {
-            return Ok(UnixStream::connect(self.context.libvirt.control_socket())?);
+            return Ok(UnixStream::connect(self.context.libvirt.run_dir.control_socket())?);
         }
         // QEMU is running now, and has its taps. Attaching them here keeps that out of the guest's pause.
         if purpose == Purpose::Memory {

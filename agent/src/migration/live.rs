@@ -9,7 +9,6 @@
 
 use super::channel::{Cancelled, Layout, Purpose};
 use super::cpu_check::CpuCheck;
-use super::libvirt_paths::MigrationSocket;
 use super::mirror::{Mirror, MirrorTarget};
 use super::relay::{self, TargetComplete};
 use super::source::{HandOverChannel, ProgressMeter};
@@ -20,6 +19,7 @@ use crate::layout::DataDir;
 use crate::ledger::migrations::MigrationProgress;
 use crate::vm::definition::{self, target_name};
 use crate::vm::migration::SendRequest;
+use crate::vm::sockets::QemuSocket;
 use crate::vm::{Acceleration, Domain, GuestDisk, HypervisorError};
 use rustix::process::Signal;
 use std::sync::{Arc, mpsc};
@@ -73,7 +73,7 @@ impl Migrations {
         let qemu = libvirt.qemu(instance)?.ok_or(MigrationError::GuestStopped)?;
         let definition = self.definition_on_target(guest, mirror, layout)?;
         let (link, event) = ControlLink::new();
-        libvirt.create_sockets(migration.uid, migrator.qemu_owner()?)?;
+        libvirt.run_dir.create_sockets(migration.uid, migrator.qemu_owner()?)?;
         // libvirt and QEMU connect to local sockets. The agents relay those over mutual TLS, so libvirt needs no network port.
         let mut relays = JoinSet::new();
         let mut listen = |purpose| {
@@ -227,7 +227,7 @@ impl Migrations {
         purpose: Purpose,
         relays: &mut JoinSet<()>,
         link: ControlLink,
-    ) -> Result<MigrationSocket> {
+    ) -> Result<QemuSocket> {
         let socket = self.socket(migration, instance, purpose);
         let listener = socket.bind(self.context.migrator.qemu_owner()?)?;
         listener.set_nonblocking(true)?;
@@ -267,12 +267,12 @@ impl Migrations {
         }
     }
 
-    pub(super) fn socket(&self, migration: &Migration, instance: Uuid, purpose: Purpose) -> MigrationSocket {
+    pub(super) fn socket(&self, migration: &Migration, instance: Uuid, purpose: Purpose) -> QemuSocket {
         let name = match purpose {
             Purpose::Memory => "ram",
             Purpose::Disks => "nbd",
             Purpose::Control | Purpose::Files | Purpose::HandOver => "rpc",
         };
-        self.context.libvirt.socket(migration.uid, instance, name)
+        self.context.libvirt.run_dir.socket(migration.uid, instance, name)
     }
 }

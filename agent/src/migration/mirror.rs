@@ -52,7 +52,7 @@ impl Migrations {
             return Ok(());
         };
         let (migrator, mut relays) = (&self.context.migrator, JoinSet::new());
-        self.context.libvirt.create_sockets(migration.uid, migrator.qemu_owner()?)?;
+        self.context.libvirt.run_dir.create_sockets(migration.uid, migrator.qemu_owner()?)?;
         let socket =
             self.start_relay(migration, instance, Purpose::Control, &mut relays, ControlLink::new().0)?;
         if socket.by_short_path(|path| Ok(migrator.peer_uses_apparmor(path)))?? {

@@ -63,7 +63,7 @@ impl Migrations {
         // An agent that finds this record after a restart knows that the transfer was interrupted, and aborts it.
         self.record_progress(migration.uid, MigrationProgress::Sending, None)?;
         let outcome = self.transfer(migration);
-        self.context.libvirt.remove_sockets(migration.uid).ok();
+        self.context.libvirt.run_dir.remove_sockets(migration.uid).ok();
         match outcome {
             // Only a failure before the handover leads to an abort. After it, the release is repeated until it succeeds.
             Err(error)
@@ -166,10 +166,13 @@ impl Migrations {
         for (volume, shared) in migration.volumes() {
             let path = executor.host.data.volume_file(volume);
             let slot = attached.remove(&volume);
+            let user = slot.and(guest).map(|guest| guest.uuid);
             // An earlier attempt may have left an overlay, whose data must be in the file before that is copied.
             while overlay::exists(&path) {
-                executor.merge_overlay(volume, slot.and(guest).map(|guest| guest.uuid))?;
+                executor.merge_overlay(volume, user)?;
             }
+            // The target has no journal for the bitmaps, and an older agent could not restore a snapshot while they exist.
+            executor.stop_tracking(volume, user);
             let (Some(slot), Some(record)) = (slot, ledger.volumes.get(&volume)) else { continue };
             self.check_key(volume)?;
             let overlay = GuestDisk::new(volume, DiskSource::File(overlay_file(&path)), slot);

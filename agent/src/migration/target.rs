@@ -88,7 +88,7 @@ impl Migrations {
             .get(&uid)
             .and_then(|record| plan::guest(&executor.host.data, &ledger, record, &in_ceph));
         executor.disks.create_run_dir(uid)?;
-        self.context.libvirt.create_sockets(migration.uid, self.context.migrator.qemu_owner()?)?;
+        self.context.libvirt.run_dir.create_sockets(migration.uid, self.context.migrator.qemu_owner()?)?;
         executor.networks.as_ref().map(|networks| networks.apply_for(uid)).transpose()?;
         // A defined domain also keeps the reconciler from recreating a missing volume.
         Ok(executor

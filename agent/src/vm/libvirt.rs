@@ -17,6 +17,7 @@ use super::{
     ChangedDomains, Domain, Guest, GuestDisk, GuestNic, GuestRequest, HostShutdown, Hypervisor,
     HypervisorError, HypervisorSurvey, RunningDomain,
 };
+use crate::disk::bitmaps::DirtyBitmaps;
 use crate::keys::VolumeKey;
 use call::{CallPermits, CallTimeout};
 use failure::CallFailure;
@@ -31,6 +32,7 @@ use uuid::Uuid;
 use virt::error::{Error, ErrorNumber};
 use virt::sys;
 
+mod bitmaps;
 mod call;
 mod call_metrics;
 mod commit;
@@ -366,6 +368,10 @@ impl Hypervisor for Libvirt {
         self.call_domain("take a snapshot", uuid, unknown, move |domain| {
             monitor::take_snapshot(domain, snapshot, &volumes)
         })
+    }
+
+    fn bitmaps(&self, guest: Uuid, volume: Uuid, size_bytes: u64) -> Option<Box<dyn DirtyBitmaps + '_>> {
+        Some(Box::new(bitmaps::GuestBitmaps { libvirt: self, guest, volume, size_bytes }))
     }
 
     fn call_guest_agent(&self, uuid: Uuid, request: GuestRequest) -> Result<(), HypervisorError> {

@@ -12,9 +12,11 @@ mod host_shutdown;
 pub mod libvirt;
 pub mod migration;
 pub mod simulated;
+pub(crate) mod sockets;
 pub mod virtualization;
 
 use crate::desired::VolumeLimits;
+use crate::disk::bitmaps::DirtyBitmaps;
 use crate::disk::source::DiskSource;
 use crate::gpus::PciFunction;
 use crate::keys::VolumeKey;
@@ -94,6 +96,10 @@ pub trait Hypervisor: Send + Sync + 'static {
     fn enable_link(&self, uuid: Uuid, tap: &str) -> Result<(), HypervisorError>;
     /// Takes a snapshot of volumes of a running guest, all at one moment. The guest is not paused.
     fn take_snapshot(&self, uuid: Uuid, snapshot: Uuid, volumes: &[Uuid]) -> Result<(), HypervisorError>;
+    /// Returns the dirty bitmaps of a running guest's volume, which has `size_bytes`; `None` from a simulated hypervisor.
+    fn bitmaps(&self, _uuid: Uuid, _volume: Uuid, _size_bytes: u64) -> Option<Box<dyn DirtyBitmaps + '_>> {
+        None
+    }
     /// Sends a request to the guest agent, and waits a few seconds at most. Does nothing for a guest that is off.
     fn call_guest_agent(&self, uuid: Uuid, request: GuestRequest) -> Result<(), HypervisorError>;
     /// Sends a command to the managed service that takes the guest agent's place in a guest, and waits a few seconds at most. Returns

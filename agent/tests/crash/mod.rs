@@ -268,7 +268,14 @@ impl DesiredGuest {
 
     fn want_snapshot(&mut self, presence: Presence) {
         let volumes: Vec<_> = self.volumes[..2].iter().map(|volume| volume.uid).collect();
-        let snapshot = Snapshot { uid: self.snapshot, presence, volumes, taken: false, quiesce: false };
+        let snapshot = Snapshot {
+            uid: self.snapshot,
+            presence,
+            volumes,
+            taken: false,
+            quiesce: false,
+            track_changes: true,
+        };
         for volume in &mut self.volumes[..2] {
             volume.snapshots = vec![snapshot.clone()];
         }
@@ -599,6 +606,9 @@ impl Fixture {
             let file = data.volume_file(volume.uid);
             let is_attached = holds || wanted.instance.volumes().any(|used| used == volume.uid);
             assert_eq!(definition.contains(file.to_str().unwrap()), is_attached, "turn {turn}: {definition}");
+            volumes.extend(
+                Some(rempart_agent::layout::change_journal_file(&file)).filter(|journal| journal.exists()),
+            );
             volumes.push(file);
         }
         volumes.sort();

@@ -38,7 +38,7 @@ pub use self::core::agents::AgentFeature;
 pub use self::core::answer::{Answer, Outcome, RecordedAnswer};
 pub use self::core::capacity::Allocation;
 pub use self::core::capacity::requirements::PlacementRule;
-pub use self::core::command::backups::{BackupRecord, FoundBackup, ProbedTarget, StoredGeneration};
+pub use self::core::command::backups::{BackupRecord, DiskRead, FoundBackup, ProbedTarget, StoredGeneration};
 pub use self::core::command::images::{DownloadCommand, DownloadEvent};
 pub use self::core::command::inference::ModelCommand;
 pub use self::core::command::members::{ImageAccess, InvitedAccount, MemberCommand, MemberEvent};

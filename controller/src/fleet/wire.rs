@@ -304,6 +304,7 @@ fn snapshot(snapshot: DesiredSnapshot) -> proto::Snapshot {
         volume_uids: snapshot.volumes.iter().map(Uuid::to_string).collect(),
         taken: snapshot.taken,
         quiesce: snapshot.quiesce,
+        track_changes: snapshot.track_changes,
     }
 }
 

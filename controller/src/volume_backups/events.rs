@@ -1,7 +1,10 @@
 //! Translates hosts' reports on backups and targets into events of the log.
 
 use rempart_api::Timestamp;
-use rempart_model::{BackupEvent, BackupGeneration, Failure, FoundBackup, ProbedTarget, StoredGeneration};
+use rempart_model::{
+    BackupEvent, BackupGeneration, ClusterVersion, DiskRead, Failure, FoundBackup, ProbedTarget,
+    StoredGeneration,
+};
 use rempart_proto::backup::v1 as wire;
 use rempart_proto::backup::v1::report_request::Event;
 use tonic::Status;
@@ -13,7 +16,11 @@ use crate::pki::Sealer;
 /// The last millisecond of the year 9999.
 const LATEST_UNIX_MS: i64 = 253_402_300_799_999;
 
-pub(super) fn event(sealer: &Sealer, event: Option<Event>) -> Result<BackupEvent, Status> {
+pub(super) fn event(
+    sealer: &Sealer,
+    version: ClusterVersion,
+    event: Option<Event>,
+) -> Result<BackupEvent, Status> {
     let missing = || Status::invalid_argument("the report is incomplete");
     Ok(match event.ok_or_else(missing)? {
         Event::StoredBytes(bytes) => BackupEvent::Stored(bytes),
@@ -25,6 +32,15 @@ pub(super) fn event(sealer: &Sealer, event: Option<Event>) -> Result<BackupEvent
             bytes: stored.new_bytes,
             sizes_gb: stored.sizes_bytes.into_iter().map(gigabytes).collect::<Result<_, _>>()?,
             found_damage: stored.found_damage,
+            reads: stored
+                .reads
+                .into_iter()
+                .filter(|_| version >= ClusterVersion::WITH_CHANGE_TRACKING)
+                .map(|wire::DiskRead { bytes, found_untracked_changes }| DiskRead {
+                    bytes,
+                    found_untracked_changes,
+                })
+                .collect(),
         }),
         Event::IncrementIntact(_) => BackupEvent::CheckedIncrement,
         Event::Probed(wire::Probed { version, failure: why, unlisted }) => {

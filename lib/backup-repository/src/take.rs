@@ -19,6 +19,9 @@ use crate::repository::{Repository, RepositoryMetadata};
 use crate::seal::{self, ChunkName};
 use crate::{CHUNK_BYTES, CONCURRENCY, MAX_UEFI_VARIABLES_BYTES, RepositoryError};
 
+/// Number of inherited chunks whose existence is checked at once. A check transfers no data, so only its latency counts.
+const CONCURRENT_CHECKS: usize = 32;
+
 /// The source disk of a backup. Reads may block.
 pub trait SourceDisk: Send + 'static {
     /// Fills `buffer` from `offset` of the disk.
@@ -34,6 +37,11 @@ pub trait SourceDisk: Send + 'static {
 
     /// Returns whether `range` is known to have the same content as in the [base](Lineage::base), so that it need not be read.
     fn is_unchanged(&self, _range: Range<u64>) -> bool {
+        false
+    }
+
+    /// Returns whether unchanged ranges are read anyway, and compared with the base.
+    fn verifies_tracking(&self) -> bool {
         false
     }
 }
@@ -60,6 +68,10 @@ pub struct BackupOutcome {
     pub new_bytes: u64,
     /// Data of earlier backups was missing or damaged, and was repaired as far as possible. All of them need a full verification.
     pub found_damage: bool,
+    /// Bytes of the disk that were not taken from the base, zeroes included; `None` if an earlier attempt had completed the backup.
+    pub read_bytes: Option<u64>,
+    /// Number of chunks that differed from the base although the disk called them unchanged. This backup has their real content.
+    pub untracked_chunks: u64,
 }
 
 /// The chunks of earlier backups that concern a new one.
@@ -103,10 +115,22 @@ impl Repository {
             new_chunks: 0,
             new_bytes: 0,
             found_damage: false,
+            read_bytes: None,
+            untracked_chunks: 0,
         };
         let complete = self.intact_index(&outcome.id).await?;
-        if complete.is_none_or(|index| index.head.size_bytes != head.size_bytes) {
-            self.write(head, lineage, disk, pace, &mut outcome).await?;
+        match complete.filter(|index| index.head.size_bytes == head.size_bytes) {
+            None => self.write(head, lineage, disk, pace, &mut outcome).await?,
+            // The outcome of that attempt may not have been reported, and a mismatch must not be lost with it.
+            Some(index) => {
+                if let Some(base) =
+                    lineage.and_then(|lineage| lineage.base).filter(|_| disk.verifies_tracking())
+                    && let Some(base) = self.intact_index(&BackupId::Generation(base)).await?
+                {
+                    outcome.untracked_chunks =
+                        mismatches(&unchanged_chunks(&base, head.size_bytes, &disk), &index.chunks);
+                }
+            }
         }
         if let Some(lineage) = lineage {
             self.add_to_catalog(lineage.generation).await?;
@@ -138,18 +162,19 @@ impl Repository {
                 .map_err(|_| RepositoryError::Failed("cannot serialise the repository metadata"))?;
             self.store.put(METADATA_FILE, card).await?;
         }
-        let mut unchanged = Vec::new();
+        let mut expected = Vec::new();
         if let Some(base) = lineage.and_then(|lineage| lineage.base) {
             match self.intact_index(&BackupId::Generation(base)).await? {
                 Some(index) => {
                     earlier.inherited.extend(index.stored_chunks().map(|chunk| (chunk.name, chunk)));
-                    let candidates = unchanged_chunks(&index, head.size_bytes, &disk);
-                    let intact = stream::iter(candidates).map(|chunk| self.reusable(chunk, &earlier));
-                    unchanged = intact.buffered(CONCURRENCY).try_collect().await?;
+                    expected = unchanged_chunks(&index, head.size_bytes, &disk);
                 }
                 None => outcome.found_damage = true,
             }
         }
+        let trusted = if disk.verifies_tracking() { Vec::new() } else { expected.clone() };
+        let intact = stream::iter(trusted).map(|chunk| self.reusable(chunk, &earlier));
+        let unchanged: Vec<_> = intact.buffered(CONCURRENT_CHECKS).try_collect().await?;
         let (generation, size) = (lineage.map(|lineage| lineage.generation), head.size_bytes);
         let (sender, receiver) = mpsc::channel(1);
         let reading = tokio::task::spawn_blocking(move || read(disk, size, &unchanged, pace, &sender));
@@ -164,7 +189,9 @@ impl Repository {
             outcome.new_bytes += new_bytes;
             outcome.found_damage |= repaired;
         }
-        reading.await.map_err(|_| RepositoryError::Failed("reading the disk panicked"))??;
+        outcome.read_bytes =
+            Some(reading.await.map_err(|_| RepositoryError::Failed("reading the disk panicked"))??);
+        outcome.untracked_chunks = mismatches(&expected, &chunks);
         let uefi_variables = chunks.pop_if(|_| head.has_uefi_variables);
         let index = Index { head, chunks, uefi_variables }.encode(&self.marker, &outcome.id)?;
         Ok(self.store.put(&outcome.id.path(), index).await?)
@@ -233,16 +260,22 @@ fn unchanged_chunks(base: &Index, size: u64, disk: &impl SourceDisk) -> Vec<Opti
     base.chunks.iter().zip((0..size).step_by(CHUNK_BYTES)).map(unchanged).collect()
 }
 
-/// Reads the disk, except for its `unchanged` chunks, and sends all chunks in order.
+/// Counts the positions at which `actual` has other content than was `expected`.
+fn mismatches(expected: &[Option<ChunkRef>], actual: &[ChunkRef]) -> u64 {
+    expected.iter().zip(actual).filter(|(old, new)| old.is_some_and(|old| old.name != new.name)).count()
+        as u64
+}
+
+/// Reads the disk, except for its `unchanged` chunks, and sends all chunks in order. Returns the number of bytes read.
 fn read(
     mut disk: impl SourceDisk,
     size: u64,
     unchanged: &[Option<ChunkRef>],
     pace: Option<u64>,
     sender: &mpsc::Sender<ChunkContent>,
-) -> io::Result<()> {
+) -> io::Result<u64> {
     let zeroes = vec![0; CHUNK_BYTES];
-    let (start, mut read) = (Instant::now(), 0_u64);
+    let (start, mut read, mut paced) = (Instant::now(), 0, 0_u64);
     for (position, offset) in (0..size).step_by(CHUNK_BYTES).enumerate() {
         let content = if let Some(Some(chunk)) = unchanged.get(position) {
             ChunkContent::Known(*chunk)
@@ -250,6 +283,7 @@ fn read(
             let length = usize::try_from(size - offset).unwrap_or(usize::MAX).min(CHUNK_BYTES);
             let mut clear = vec![0; length];
             disk.read(offset, &mut clear)?;
+            read += length as u64;
             if clear == zeroes[..length] {
                 ChunkContent::Known(ChunkRef::ZEROES)
             } else {
@@ -257,14 +291,14 @@ fn read(
             }
         };
         if let (Some(pace), ChunkContent::Read(clear)) = (pace, &content) {
-            read += clear.len() as u64;
-            let due = Duration::from_millis(read.saturating_mul(1000) / pace.max(1));
+            paced += clear.len() as u64;
+            let due = Duration::from_millis(paced.saturating_mul(1000) / pace.max(1));
             thread::sleep(due.saturating_sub(start.elapsed()));
         }
         if sender.blocking_send(content).is_err() {
             // The receiver has failed and reports its own error.
-            return Ok(());
+            break;
         }
     }
-    Ok(())
+    Ok(read)
 }

@@ -3,6 +3,7 @@
 //!
 //! The servers are emulated and take minutes to start, so they boot once, and each test resumes a copy of them.
 
+mod backups;
 mod balancer;
 mod booted;
 mod ceph;
@@ -109,6 +110,14 @@ async fn balancer_works_on_stock_kernels() {
 async fn routers_work_on_stock_kernels() {
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     routers::check(&servers).await;
+    assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "two emulated servers with a guest, for 20 minutes: make soak PART=stock-backups"]
+async fn backups_track_changes_under_kvm_and_apparmor() {
+    let Some(servers) = StockServers::start(["host", "host"]).await else { return };
+    backups::check(&servers).await;
     assert_no_denials(&servers);
 }
 

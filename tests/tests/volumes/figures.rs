@@ -10,6 +10,7 @@ use super::*;
 
 /// Random data in the volume that is backed up.
 const DATA_GIB: u64 = 2;
+const NO_RATE_LIMIT: (&str, &str) = ("REMPART_AGENT_BACKUP_MIB_PER_SECOND", "100000");
 
 async fn seconds<T>(work: impl Future<Output = T>) -> f64 {
     let start = Instant::now();
@@ -33,7 +34,7 @@ fn print_median(label: &str, tool: &str, mut pairs: Vec<(f64, f64)>) {
     pairs.sort_by(|one, other| (one.0 / one.1).total_cmp(&(other.0 / other.1)));
     let (ours, bare) = pairs[pairs.len() / 2];
     println!(
-        "{label}: {ours:.3} s; {tool}: {bare:.3} s; {:.2} times (median of {} pairs)",
+        "{label}: {ours:.3} s; {tool}: {bare:.3} s; {:.3} times (median of {} pairs)",
         ours / bare,
         pairs.len()
     );
@@ -42,8 +43,7 @@ fn print_median(label: &str, tool: &str, mut pairs: Vec<(f64, f64)>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "figures, not a test: make bench"]
 async fn volume_operations_compared_with_bare_tools() {
-    let settings = [("REMPART_AGENT_BACKUP_MIB_PER_SECOND", "100000")];
-    let lab = Lab::open_with(1, &settings).await;
+    let lab = Lab::open_with(1, &[NO_RATE_LIMIT]).await;
     lab.wait_until_active(&lab.create("off", json!({})).await).await;
     backups(&lab).await;
     many(&lab).await;
@@ -89,21 +89,16 @@ fn with_volumes(lab: &Lab, names: &[String]) -> Value {
 async fn backups(lab: &Lab) {
     let _backup_dir = create_backup_target(&lab.operator, "main").await;
     let spec = json!({ "sizeGB": DATA_GIB, "skuRef": "skus/le500" });
-    create_and_wait(lab, &volume("full"), json!({ "spec": spec })).await;
-    create_and_wait(lab, &instance("off"), with_volumes(lab, &["full".to_owned()])).await;
-    let (file, copy) =
-        (path_of(lab, &volume_uid(lab, "full").await), lab.agent.data_dir.join("copy").display().to_string());
-    let mut random = std::fs::File::open("/dev/urandom").expect("it opens").take(DATA_GIB << 30);
-    std::io::copy(&mut random, &mut std::fs::File::create(&copy).expect("a file")).expect("it is written");
-    qemu_img(&["convert", "-n", "-t", "writeback", "-f", "raw", "-O", "qcow2", &copy, &file]);
+    let file = create_full_volume(lab, DATA_GIB).await;
+    let copy = lab.agent.data_dir.join("copy").display().to_string();
     let (mut stores, mut restores) = (Vec::new(), Vec::new());
     for _ in 0..3 {
-        std::fs::remove_file(&copy).expect("it was there");
         // The copy is flushed at the end, like a backup.
         let bare = seconds(async {
             qemu_img(&["convert", "-U", "-t", "writeback", "-f", "qcow2", "-O", "qcow2", &file, &copy])
         })
         .await;
+        std::fs::remove_file(&copy).expect("it was there");
         let of_it = json!({ "spec": { "blockStorageRef": "block-storages/full" } });
         stores.push((seconds(create_and_wait(lab, &backup("b"), of_it)).await, bare));
         verified(lab, "b").await;
@@ -123,6 +118,59 @@ async fn backups(lab: &Lab) {
     }
     print_median("backup", "qemu-img convert", stores);
     print_median("restore", "qemu-img convert", restores);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "figures, not a test: make bench"]
+async fn incremental_backup_compared_with_the_first() {
+    let lab = Lab::open_with(1, &[NO_RATE_LIMIT, super::tracking::NO_FULL_READS]).await;
+    lab.wait_until_active(&lab.create("off", json!({})).await).await;
+    let _backup_dir = create_backup_target(&lab.operator, "main").await;
+    create_full_volume(&lab, 10).await;
+    lab.alice.act(&instance("off"), "start").await.expect("accepted");
+    let (guest, disk) = (booted(&lab, "off", 1).await, volume_uid(&lab, "full").await);
+    let mut runs = Vec::new();
+    for name in ["first", "a", "b", "c", "d", "e"] {
+        // One sector in every hundredth chunk.
+        let write = "for c in $(seq 0 100 2559); do dd if=/dev/urandom of=$d count=1 seek=$((c*8192)) oflag=direct 2>/dev/null; done";
+        Shell::open(&lab, &guest).run(&disk, write, "").await;
+        let of_it = json!({ "spec": { "blockStorageRef": "block-storages/full" } });
+        let time = seconds(create_and_wait(&lab, &backup(name), of_it)).await;
+        let status = lab
+            .wait_for_status(&backup(name), "to be verified", |status| status["verifiedAt"].is_string())
+            .await;
+        println!("backup {name} read {} MiB in {time:.2} s", status["readMB"]);
+        runs.push(time);
+    }
+    print_median(
+        "backup of 1 % of the chunks",
+        "the first",
+        runs[1..].iter().map(|time| (*time, runs[0])).collect(),
+    );
+}
+
+/// Gives the stopped instance `off` the volume `full`, filled with random data, and returns the volume's file.
+async fn create_full_volume(lab: &Lab, size_gib: u64) -> String {
+    create_and_wait(lab, &volume("full"), json!({ "spec": { "sizeGB": size_gib, "skuRef": "skus/le500" } }))
+        .await;
+    create_and_wait(lab, &instance("off"), with_volumes(lab, &["full".to_owned()])).await;
+    let file = path_of(lab, &volume_uid(lab, "full").await);
+    let mut raw = tempfile::NamedTempFile::new().expect("a file");
+    let mut random = std::fs::File::open("/dev/urandom").expect("it opens").take(size_gib << 30);
+    std::io::copy(&mut random, &mut raw).expect("it is written");
+    qemu_img(&[
+        "convert",
+        "-n",
+        "-t",
+        "writeback",
+        "-f",
+        "raw",
+        "-O",
+        "qcow2",
+        &raw.path().to_string_lossy(),
+        &file,
+    ]);
+    file
 }
 
 async fn many(lab: &Lab) {

@@ -12,6 +12,7 @@ mod instances;
 mod pools;
 mod quiesce;
 mod random_operations;
+mod tracking;
 
 use std::io::Write as _;
 use std::net::Shutdown;

@@ -1,6 +1,6 @@
 //! A guest continuously writes and verifies one volume, while random operations run on it and its volumes, it moves between two
 //! hosts, and the agent and libvirtd are killed. `VOLUME_STEPS` and `REMPART_SEED` select a different run, and
-//! `VOLUME_STORAGE=ceph` puts the volumes in Ceph.
+//! `VOLUME_STORAGE=ceph` puts the volumes in Ceph. After each step, a backup of the written volume is restored and compared with it.
 
 pub(super) mod migration;
 
@@ -9,6 +9,7 @@ use rempart_tests::SeededRng;
 
 use super::backups::{backup, verified};
 use super::ceph::CephStorage;
+use super::tracking::{self, BackupSeries, NO_FULL_READS, Reads};
 use super::*;
 use migration::{MigrationKind, OtherHost};
 
@@ -62,6 +63,31 @@ enum Step {
     Restore,
     /// Moves the instance to the other host. The other volume stays behind if it is detached, and follows when it is attached.
     Migrate(MigrationKind),
+    /// Kills QEMU along with the rest of its host.
+    PowerCut,
+    /// Restores a snapshot of the written volume that is older than its newest backup.
+    RollBack,
+    /// Deletes the newest backup of the written volume.
+    DeleteBase,
+    /// Has an agent of an earlier release back the written volume up.
+    OlderAgent,
+}
+
+impl Step {
+    /// Returns what the next backup of the written volume reads.
+    fn next_backup_reads(self, in_ceph: bool) -> Reads {
+        use Step::*;
+        match self {
+            RollBack => Reads::Everything,
+            Grow | BackUp | Migrate(MigrationKind::Cancelled) => Reads::Either,
+            // Ceph itself knows the changes, whichever host wrote them, but only since the newest backup.
+            DeleteBase if in_ceph => Reads::Everything,
+            Migrate(_) | PowerCut | OlderAgent if !in_ceph => Reads::Everything,
+            // The backup before the deleted one may be older than the journal.
+            DeleteBase => Reads::Either,
+            _ => Reads::Changes,
+        }
+    }
 }
 
 /// The state that a guest must be in after a boot.
@@ -142,18 +168,18 @@ fn setting(name: &str, usual: u64) -> u64 {
 async fn random_volume_operations_lose_no_data() {
     use Step::*;
     let seed = rempart_tests::test_seed();
-    let mut lab = Lab::open(1).await;
+    let mut lab = Lab::open_with(1, &[NO_FULL_READS]).await;
     let mut rng = SeededRng::new(seed);
     let in_ceph = std::env::var("VOLUME_STORAGE").is_ok_and(|storage| storage == "ceph");
     let ceph = if in_ceph { Some(CephStorage::start(&lab).await) } else { None };
-    let _backup_dir = create_backup_target(&lab.operator, "main").await;
+    let backup_dir = create_backup_target(&lab.operator, "main").await;
     let uid = start_guest(&lab, "web").await;
     let quiet = new_volume(&lab, "web", "quiet").await;
     let mut word = "first".to_owned();
     Shell::open(&lab, &uid).write(&quiet, &word).await;
     let busy = new_volume(&lab, "web", "busy").await;
     Shell::open(&lab, &uid).run(&busy, WRITER, "").await;
-    let mut other = OtherHost::start(&lab, &[]);
+    let mut other = OtherHost::start(&lab, &[NO_FULL_READS]);
     if let Some(ceph) = &ceph {
         ceph.connect(&lab, &other.agent).await;
     }
@@ -164,15 +190,20 @@ async fn random_volume_operations_lose_no_data() {
     let mut slow_steps = [Resize, Rebuild, Restore].into_iter().cycle();
     let mut migrations =
         [MigrationKind::Live, MigrationKind::Cancelled, MigrationKind::Cold].map(Migrate).into_iter().cycle();
-    for number in 0..setting("VOLUME_STEPS", 27) {
+    let mut doubts = [PowerCut, RollBack, OlderAgent].into_iter().cycle();
+    let (mut series, mut reads) = (BackupSeries::new("busy", backup_dir.path()), Reads::Everything);
+    for number in 0..setting("VOLUME_STEPS", 33) {
+        series.check(&lab, reads).await;
+        series.write(&lab).await;
         if deck.is_empty() {
-            deck = vec![Replug, AttachOrDetach, Grow, Snapshot, DropSnapshot, BackUp, Write];
-            deck.extend(slow_steps.next().into_iter().chain(migrations.next()));
+            deck = vec![Replug, AttachOrDetach, Grow, Snapshot, DropSnapshot, BackUp, Write, DeleteBase];
+            deck.extend(slow_steps.next().into_iter().chain(migrations.next()).chain(doubts.next()));
         }
         let (step, name) = (deck.swap_remove(rng.below(deck.len())), format!("n{number}"));
         eprintln!("seed {seed}, step {number}: {step:?}");
+        reads = step.next_backup_reads(in_ceph);
         let of_all = json!({ "spec": { "instanceRef": "instances/web" } });
-        if matches!(step, Resize | Rebuild | Restore | Migrate(MigrationKind::Cold)) {
+        if matches!(step, Resize | Rebuild | Restore | Migrate(MigrationKind::Cold) | PowerCut | RollBack) {
             let mut shell = Shell::open(&lab, &uid);
             shell.run(&busy, END, "right-2").await;
             shell.run(&busy, &format!("echo {name} >/run/step; {SAVE}"), "").await;
@@ -247,6 +278,31 @@ async fn random_volume_operations_lose_no_data() {
                 (boots, disk_boots) = (boots + new_boots, disk_boots + new_boots);
                 instance("web")
             }
+            PowerCut => {
+                (boots, disk_boots) = (boots + 1, disk_boots + 1);
+                lab.cut_host_power();
+                lab.boot_host();
+                instance("web")
+            }
+            RollBack => {
+                (boots, disk_boots) = (boots + 1, disk_boots + 1);
+                take_snapshot(&mut lab, &name, json!({ "blockStorageRef": "block-storages/busy" }), None)
+                    .await;
+                snapshots.push(snapshot(&name));
+                series.check(&lab, Reads::Changes).await;
+                tracking::stop(&lab).await;
+                lab.alice.act(&snapshot(&name), "restore").await.expect("accepted");
+                lab.alice.act(&instance("web"), "start").await.expect("accepted");
+                instance("web")
+            }
+            DeleteBase => {
+                lab.alice.delete(&series.newest()).await.expect("accepted");
+                instance("web")
+            }
+            OlderAgent => {
+                series.check_with_older_agent(&mut lab).await;
+                continue;
+            }
             Grow | DropSnapshot | Write => continue,
         };
         if !matches!(step, Migrate(_)) {
@@ -257,7 +313,9 @@ async fn random_volume_operations_lose_no_data() {
         let expected = Expected { step: &name, memory_gib, disk_boots, busy: &busy, quiet };
         match step {
             Replug => Shell::open(&lab, &uid).run(&busy, COMPARE, "same-16").await,
-            Resize | Rebuild | Migrate(MigrationKind::Cold) => expected.check(&lab, "web", boots).await,
+            Resize | Rebuild | Migrate(MigrationKind::Cold) | PowerCut | RollBack => {
+                expected.check(&lab, "web", boots).await
+            }
             Migrate(_) => {
                 assert_eq!(lab.boot_count(&uid), boots, "the guest kept running");
                 let mut shell = Shell::open(&lab, &uid);
@@ -284,7 +342,9 @@ async fn random_volume_operations_lose_no_data() {
         wait_for_deletions(&lab, &plan).await;
     }
 
-    let (name, expected) = backed_up.expect("nine steps have a backup");
+    series.check(&lab, reads).await;
+
+    let (name, expected) = backed_up.expect("each deck has a backup");
     // While the guest writes.
     Shell::open(&lab, &uid).run(&busy, "until [ -e /run/enough ]; do sleep 1; done", "").await;
     let of_busy = json!({ "spec": { "blockStorageRef": "block-storages/busy" } });
@@ -308,4 +368,17 @@ async fn random_volume_operations_lose_no_data() {
     shell.run(&volume_uid(&lab, "busy-back").await, CHECK_INTACT, "whole-2").await;
     shell.run(&volume_uid(&lab, "copy").await, COMPARE, "same-16").await;
     assert_eq!(lab.boot_count(&uid), boots);
+    drop(shell);
+
+    // The failover comes last, because its host does not return.
+    set_data_volumes(&lab, &["busy"]).await;
+    lab.wait_until_active(&instance("web")).await;
+    lab.alice
+        .put(&backup("all"), &json!({ "spec": { "instanceRef": "instances/web" } }))
+        .await
+        .expect("accepted");
+    verified(&lab, "all").await;
+    series.write(&lab).await;
+    other.fail_over(&mut lab).await;
+    series.check(&lab, if in_ceph { Reads::Changes } else { Reads::Everything }).await;
 }

@@ -1,15 +1,19 @@
 //! The driver for qcow2 files, on this host's own disk or in a directory pool.
 
 use super::{BaseImage, RestoreDestination, SnapshotView, VolumeContent, VolumeDriver};
+use crate::disk::bitmaps::{DirtyBitmaps, FileBitmaps};
 use crate::disk::saved_variables::{SavePoint, SavedVariables};
 use crate::disk::source::DiskSource;
 use crate::disk::tool_image::ToolImage;
 use crate::disk::volume::{self, ToolLimits, VolumeMetadata};
 use crate::disk::volume_path::VolumePath;
-use crate::disk::{DiskError, overlay, snapshots};
+use crate::disk::{DiskError, changes, overlay, snapshots};
 use crate::durable;
 use crate::keys::VolumeKey;
+use crate::layout::change_journal_file;
+use rempart_vault::Generation;
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
@@ -38,6 +42,17 @@ impl FileVolume {
     /// Returns the temporary path for a restore.
     fn restored_file(&self) -> PathBuf {
         self.file.with_extension(format!("restored{}", durable::UNFINISHED_SUFFIX))
+    }
+
+    fn file_bitmaps(&self) -> FileBitmaps<'_> {
+        FileBitmaps {
+            file: self.at(&self.file),
+            socket: durable::unfinished(&self.own.with_extension("nbd")),
+        }
+    }
+
+    fn remove_bitmaps(&self) -> Result<(), DiskError> {
+        self.file_bitmaps().prune(None).map_err(DiskError::at(&self.file))
     }
 
     fn copy(&self, source: &ToolImage, base: Option<&BaseImage>, size_bytes: u64) -> Result<(), DiskError> {
@@ -105,12 +120,15 @@ impl VolumeDriver for FileVolume {
     }
 
     fn grow(&self, size_bytes: u64) -> Result<(), DiskError> {
+        // QEMU refuses to resize a file with an inconsistent bitmap.
+        self.remove_bitmaps()?;
         volume::grow(self.at(&self.file), size_bytes)
     }
 
     fn delete(&self) -> Result<(), DiskError> {
         SavedVariables::of(&self.own).delete()?;
         self.delete_overlay()?;
+        volume::delete(&change_journal_file(&self.own))?;
         // Delete temporary files too: storage pools are never swept, because other hosts use them.
         let restored = self.restored_file();
         [&durable::unfinished(&self.file), &durable::unfinished(&restored), &restored, &self.file]
@@ -122,6 +140,11 @@ impl VolumeDriver for FileVolume {
         Ok(ToolImage::qcow2(self.at(&self.file)))
     }
 
+    fn prepare_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError> {
+        let journal = change_journal_file(&self.own);
+        changes::forget_earlier_attempt(&journal, snapshot).map_err(DiskError::at(&journal))
+    }
+
     fn take_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError> {
         snapshots::take(self.at(&self.file), snapshot)
     }
@@ -131,6 +154,8 @@ impl VolumeDriver for FileVolume {
     }
 
     fn restore_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError> {
+        // A bitmap cannot record a rollback, so QEMU refuses one while there is any.
+        self.remove_bitmaps()?;
         snapshots::restore(self.at(&self.file), snapshot)
     }
 
@@ -156,6 +181,15 @@ impl VolumeDriver for FileVolume {
 
     fn save_uefi_variables(&self, point: SavePoint, encoded: Option<&str>) -> Result<(), DiskError> {
         SavedVariables::of(&self.own).write(point, encoded)
+    }
+
+    fn changes_since(&self, snapshot: Uuid, base: Generation) -> Result<Option<Vec<Range<u64>>>, DiskError> {
+        // A backup's snapshot has the backup's uid.
+        Ok(changes::between(&change_journal_file(&self.own), base.backup, snapshot))
+    }
+
+    fn bitmaps(&self) -> Option<Box<dyn DirtyBitmaps + '_>> {
+        Some(Box::new(self.file_bitmaps()))
     }
 
     fn has_overlay(&self) -> bool {

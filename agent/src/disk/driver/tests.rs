@@ -61,8 +61,8 @@ impl Storage {
         self.volumes.data.backup_socket(false)
     }
 
-    fn reader(&self, uid: Uuid, snapshot: Uuid) -> SnapshotReader {
-        SnapshotReader::open(self.driver(uid), snapshot, &self.socket()).unwrap()
+    fn reader(&self, uid: Uuid, snapshot: Uuid, base: Option<Generation>) -> SnapshotReader {
+        SnapshotReader::for_backup(self.driver(uid), snapshot, &self.socket(), base, false).unwrap()
     }
 
     /// Returns an image of 8 MiB whose first MiB is filled with 7.
@@ -100,14 +100,13 @@ impl Storage {
             "{taken:?}"
         );
 
-        let mut reader = self.reader(uid, large);
+        let mut reader = self.reader(uid, large, None);
         let (size_bytes, data) = reader.layout().unwrap();
         let has_data = |mib: u64| data.iter().any(|range| range.contains(&(mib * MIB)));
         assert_eq!((size_bytes, [0, 12, 20].map(has_data)), (24 * MIB, [true, false, true]), "{data:?}");
-        let mut reader = reader.for_backup(None).unwrap();
         assert_eq!([0, 12, 20].map(|mib| byte_at(&mut reader, mib)), [2, 0, 5]);
         drop(reader);
-        assert_eq!(self.reader(uid, small).size_bytes, 8 * MIB);
+        assert_eq!(self.reader(uid, small, None).size_bytes, 8 * MIB);
         assert!(matches!(driver.open_snapshot(missing), Err(DiskError::SnapshotUnreadable(..))));
         self.check_copy(&driver.open_snapshot(small).unwrap(), "read -P 1 0 1M");
 
@@ -152,7 +151,7 @@ impl Storage {
         let (uid, driver) = self.create(16, VolumeContent::Image(&base));
         io(&*driver, "read -P 7 0 1M; read -P 0 1M 7M; write -P 1 9M 1M");
         driver.take_snapshot(SNAPSHOTS[0]).unwrap();
-        let mut reader = self.reader(uid, SNAPSHOTS[0]).for_backup(None).unwrap();
+        let mut reader = self.reader(uid, SNAPSHOTS[0], None);
         assert_eq!([0, 5, 9].map(|mib| byte_at(&mut reader, mib)), [7, 0, 1], "the image's data is included");
         drop(reader);
 

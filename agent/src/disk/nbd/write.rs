@@ -1,6 +1,6 @@
 //! Writes a restored disk through qemu-nbd, which encrypts it or sends it to Ceph.
 
-use super::{CHUNK, DISCONNECT, NbdExport, protocol_error, request, take};
+use super::{CHUNK, DISCONNECT, MetaContext, NbdExport, protocol_error, request, take};
 use crate::disk::tool_image::ToolImage;
 use rempart_vault::RestoreTarget;
 use std::io::{self, Write as _};
@@ -24,7 +24,7 @@ impl NbdWriter {
     /// Opens a disk that no other process has open. Unless it `reads_zeroes`, the gaps between writes are filled.
     pub(crate) fn open(image: &ToolImage, reads_zeroes: bool, socket: &Path) -> io::Result<Self> {
         Ok(Self {
-            export: NbdExport::start(&[], image, socket)?,
+            export: NbdExport::start(&[], image, socket, MetaContext::Allocation)?,
             defined_bytes: (!reads_zeroes).then_some(0),
         })
     }

@@ -426,7 +426,14 @@ const SNAPSHOT: Uuid = Uuid::from_u128(0xe);
 
 /// A snapshot of both volumes.
 fn desired_snapshot(presence: Presence, taken: bool) -> crate::desired::Snapshot {
-    crate::desired::Snapshot { uid: SNAPSHOT, presence, volumes: vec![VOLUME, OTHER], taken, quiesce: false }
+    crate::desired::Snapshot {
+        uid: SNAPSHOT,
+        presence,
+        volumes: vec![VOLUME, OTHER],
+        taken,
+        quiesce: false,
+        track_changes: false,
+    }
 }
 
 fn want_snapshot(fixture: &mut Fixture, presence: Presence, taken: bool) {

@@ -39,13 +39,13 @@ pub(super) fn flush_disks_of_paused_guest(domain: &Domain) -> Result<(), CallFai
 }
 
 /// Returns QEMU's node name for a disk.
-fn node(domain: &Domain, volume: Uuid) -> Result<String, CallFailure> {
-    top_layer(domain, volume, "node-name")
+pub(super) fn node(domain: &Domain, volume: Uuid) -> Result<String, CallFailure> {
+    top_layer_text(domain, volume, "node-name")
 }
 
 /// Returns whether QEMU writes to the overlay of a volume's file, and not to that file.
 pub(super) fn uses_overlay(domain: &Domain, volume: Uuid) -> Result<bool, CallFailure> {
-    let name = top_layer(domain, volume, "file")?;
+    let name = top_layer_text(domain, volume, "file")?;
     // For a file with options, such as a key, QEMU gives those instead of its name.
     let options = name.strip_prefix("json:").and_then(|options| serde_json::from_str::<Value>(options).ok());
     let file = options.as_ref().and_then(|options| options["file"]["filename"].as_str()).unwrap_or(&name);
@@ -55,8 +55,13 @@ pub(super) fn uses_overlay(domain: &Domain, volume: Uuid) -> Result<bool, CallFa
     }
 }
 
-/// Returns a field of the top layer of a disk, found by its slot.
-fn top_layer(domain: &Domain, volume: Uuid, field: &str) -> Result<String, CallFailure> {
+fn top_layer_text(domain: &Domain, volume: Uuid, field: &str) -> Result<String, CallFailure> {
+    let text = top_layer(domain, volume)?[field].as_str().map(str::to_owned);
+    text.ok_or_else(|| CallFailure::refused(format!("QEMU reports no {field} for volume {volume}")))
+}
+
+/// Returns QEMU's description of the top layer of a disk, found by its slot.
+pub(super) fn top_layer(domain: &Domain, volume: Uuid) -> Result<Value, CallFailure> {
     let missing = || CallFailure::refused(format!("QEMU has no disk for volume {volume}"));
     let slot = listing::slot_of(domain, volume)?;
     // libvirt numbers disks by their target names, which correspond to slots.
@@ -64,10 +69,10 @@ fn top_layer(domain: &Domain, volume: Uuid, field: &str) -> Result<String, CallF
     let blocks = execute(domain, "query-block", &json!({}))?;
     let of_slot = |block: &&Value| block["qdev"].as_str().is_some_and(|path| path.starts_with(&device));
     let block = blocks.as_array().into_iter().flatten().find(of_slot);
-    block.and_then(|block| block["inserted"][field].as_str()).map(str::to_owned).ok_or_else(missing)
+    block.and_then(|block| block.get("inserted")).cloned().ok_or_else(missing)
 }
 
-fn execute(domain: &Domain, command: &str, arguments: &Value) -> Result<Value, CallFailure> {
+pub(super) fn execute(domain: &Domain, command: &str, arguments: &Value) -> Result<Value, CallFailure> {
     let question = json!({ "execute": command, "arguments": arguments }).to_string();
     let answer = domain.qemu_monitor_command(&question, 0)?;
     let mut answer: Value = serde_json::from_str(&answer).map_err(CallFailure::refused)?;

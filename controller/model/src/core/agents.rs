@@ -30,10 +30,12 @@ pub enum AgentFeature {
     BalancerRoutes,
     /// Answers to the challenges of the shared ACME account.
     AcmeChallenges,
+    /// Dirty bitmaps in volume files. An older agent cannot restore a snapshot of a file that has one.
+    ChangeTracking,
 }
 
 impl AgentFeature {
-    const ALL: [AgentFeature; 9] = [
+    const ALL: [AgentFeature; 10] = [
         Self::CustomRoutes,
         Self::LoadBalancers,
         Self::ModelEndpoints,
@@ -43,6 +45,7 @@ impl AgentFeature {
         Self::Preflight,
         Self::BalancerRoutes,
         Self::AcmeChallenges,
+        Self::ChangeTracking,
     ];
 
     /// Returns the first release whose agents have the feature.
@@ -55,7 +58,7 @@ impl AgentFeature {
             | Self::NetworkPolicy
             | Self::NetworkSurvey
             | Self::Preflight => Release::new(0, 4),
-            Self::BalancerRoutes | Self::AcmeChallenges => Release::new(0, 5),
+            Self::BalancerRoutes | Self::AcmeChallenges | Self::ChangeTracking => Release::new(0, 5),
         }
     }
 
@@ -75,6 +78,7 @@ impl AgentFeature {
                 message!("agent.feature-balancer-routes", "the routes and member settings of load balancers")
             }
             Self::AcmeChallenges => message!("agent.feature-shared-acme", "the shared ACME account"),
+            Self::ChangeTracking => message!("agent.feature-change-tracking", "change tracking"),
         }
     }
 
@@ -87,7 +91,11 @@ impl AgentFeature {
             | Self::Gpus
             | Self::BalancerRoutes => true,
             // The policy is on in every new installation, and a guest works without it.
-            Self::NetworkPolicy | Self::NetworkSurvey | Self::Preflight | Self::AcmeChallenges => false,
+            Self::NetworkPolicy
+            | Self::NetworkSurvey
+            | Self::Preflight
+            | Self::AcmeChallenges
+            | Self::ChangeTracking => false,
         }
     }
 }

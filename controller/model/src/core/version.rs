@@ -223,6 +223,8 @@ impl ClusterVersion {
     pub const WITH_ENDPOINT_DOMAINS: ClusterVersion = ClusterVersion(6);
     /// The first version in which a model can have a token for its hub.
     pub const WITH_HUB_TOKENS: ClusterVersion = ClusterVersion(6);
+    /// The first version in which hosts track the changes to volume files, and report what a backup has read.
+    pub const WITH_CHANGE_TRACKING: ClusterVersion = ClusterVersion(6);
 
     /// Returns the next version.
     #[must_use]
@@ -321,6 +323,7 @@ impl Command {
             }
             Self::Digest(_) | Self::Compare(_) | Self::Resume(_) => ClusterVersion(2),
             Self::Adopt(_) => ClusterVersion(3),
+            Self::Backup(backup) if backup.event.has_reads() => ClusterVersion::WITH_CHANGE_TRACKING,
             Self::Backup(backup) if !backup.event.is_of_format_1() => ClusterVersion::WITH_BACKUP_GENERATIONS,
             Self::Revert(_) | Self::Backup(_) => ClusterVersion::WITH_SNAPSHOTS,
             Self::HostSeen(seen) if seen.report.disk.is_some() => ClusterVersion::WITH_DISK_USAGE,

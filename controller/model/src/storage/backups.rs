@@ -9,6 +9,7 @@ mod schedule;
 mod settings;
 mod target_reports;
 pub(crate) mod targets;
+mod tracking;
 
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;

@@ -416,6 +416,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::balancer_routes::commands())
         .chain(crate::sessions::commands())
         .chain(crate::inference::commands_of_version_6())
+        .chain([crate::backups::report()])
         .map(envelope)
         .collect()
 }
@@ -439,6 +440,7 @@ fn events_of_format_2() -> [BackupEvent; 4] {
             bytes: 7,
             sizes_gb: vec![10],
             found_damage: true,
+            reads: Vec::new(),
         }),
         BackupEvent::CheckedIncrement,
         BackupEvent::Probed(ProbedTarget { version: 2, failure: Some(failure()), unlisted: Some(1) }),

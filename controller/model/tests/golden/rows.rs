@@ -449,6 +449,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::sessions::rows(&objects));
     objects.extend(crate::inference::rollouts(&objects));
     objects.extend(crate::inference::rows_of_version_6(&objects));
+    objects.push(crate::backups::row(&objects));
     objects
 }
 
@@ -494,6 +495,9 @@ fn backup() -> BackupDetail {
             boot: Some(BootMode::Uefi),
             customer_key: None,
             base: None,
+            read_bytes: None,
+            last_full_read: None,
+            may_lack_changes: false,
         },
         others: Vec::new(),
         instance: None,

@@ -9,6 +9,7 @@ use super::*;
 struct TrackedDisk {
     disk: MemoryDisk,
     changed: u64,
+    verifies: bool,
     read: Arc<Mutex<Vec<u64>>>,
 }
 
@@ -16,6 +17,10 @@ impl SourceDisk for TrackedDisk {
     fn read(&mut self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         self.read.lock().unwrap().push(offset / CHUNK_BYTES as u64);
         self.disk.read(offset, buffer)
+    }
+
+    fn verifies_tracking(&self) -> bool {
+        self.verifies
     }
 
     fn is_unchanged(&self, range: Range<u64>) -> bool {
@@ -27,7 +32,7 @@ impl SourceDisk for TrackedDisk {
 async fn read_by_backup(store: &Store, owner: &Identity, bytes: &[u8], (time, base): (i64, i64)) -> Vec<u64> {
     let read = Arc::default();
     let disk = MemoryDisk { bytes: bytes.to_vec(), fails_at: None };
-    let disk = TrackedDisk { disk, changed: 1, read: Arc::clone(&read) };
+    let disk = TrackedDisk { disk, changed: 1, verifies: false, read: Arc::clone(&read) };
     let lineage = Lineage { generation: generation(time), base: Some(generation(base)) };
     let repository = repository(store, owner).await;
     let outcome = repository.take(head(bytes.len(), time), Some(lineage), disk, None).await.unwrap();
@@ -54,4 +59,24 @@ async fn only_changed_new_and_missing_chunks_are_read() {
     );
     assert_eq!(read_by_backup(&store, &owner, &bytes, (4, 3)).await, [0, 1], "a lost chunk is stored again");
     assert_eq!(read_by_backup(&store, &owner, &bytes, (6, 5)).await, [0, 1, 2, 3, 4], "the base is missing");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_read_counts_and_stores_untracked_changes() {
+    let (dir, owner) = (tempfile::tempdir().unwrap(), Identity::from_bytes([7; 32]));
+    let store = directory(dir.path());
+    let repository = repository(&store, &owner).await;
+    let filled = |bytes: [u8; 4]| bytes.map(|byte| vec![byte; CHUNK_BYTES]).concat();
+    take(&repository, &filled([1, 2, 0, 3]), 1, None).await;
+
+    let bytes = filled([0, 9, 9, 3]);
+    // The second attempt finds the index of the first.
+    for read_bytes in [Some(bytes.len() as u64), None] {
+        let disk = MemoryDisk { bytes: bytes.clone(), fails_at: None };
+        let disk = TrackedDisk { disk, changed: 1, verifies: true, read: Arc::default() };
+        let lineage = Lineage { generation: generation(2), base: Some(generation(1)) };
+        let outcome = repository.take(head(bytes.len(), 2), Some(lineage), disk, None).await.unwrap();
+        assert_eq!((outcome.untracked_chunks, outcome.read_bytes), (2, read_bytes));
+        assert!(restored(&store, &owner, &outcome.id).await.unwrap() == bytes);
+    }
 }

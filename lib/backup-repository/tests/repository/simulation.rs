@@ -125,8 +125,13 @@ impl Simulation {
                 let outcome =
                     self.repository.take(head(disk.bytes.len(), 1), Some(lineage), disk, None).await.ok()?;
                 let (bytes, found_damage) = (outcome.new_bytes, outcome.found_damage);
-                let stored =
-                    StoredGeneration { generation: *generation, bytes, sizes_gb: vec![1], found_damage };
+                let stored = StoredGeneration {
+                    generation: *generation,
+                    bytes,
+                    sizes_gb: vec![1],
+                    found_damage,
+                    reads: Vec::new(),
+                };
                 Some((generation.backup, BackupEvent::StoredGeneration(stored)))
             }
             Task::Remove(uid, retention) => {

@@ -42,6 +42,18 @@ impl OtherHost {
         }
     }
 
+    /// Cuts the power of the lab's host, and recovers `web` on this one.
+    pub(super) async fn fail_over(&mut self, lab: &mut Lab) {
+        let dead = Urn::global(Kind::Host, &lab.agent.host);
+        lab.cut_host_power();
+        wait_for(lab, &dead, |status| status["failover"].is_object()).await;
+        for action in ["fence", "recover"] {
+            lab.operator.act(&dead, action).await.expect("accepted");
+        }
+        self.swap(lab);
+        booted(lab, "web", 1).await;
+    }
+
     /// Migrates `web` while a daemon of either host may restart, and again if that makes it fail. Follows the instance, and returns
     /// how often its guest has booted meanwhile.
     pub(in crate::volumes) async fn migrate(
@@ -123,9 +135,9 @@ async fn request(lab: &Lab, uid: &str, kind: MigrationKind) -> Urn {
     urn
 }
 
-async fn wait_for(lab: &Lab, migration: &Urn, condition: impl Fn(&Value) -> bool) -> Value {
-    until_some(&migration.to_string(), 2 * WAIT_TIMEOUT, || async {
-        let view = lab.operator.get(migration).await.map_err(|error| error.to_string())?;
+async fn wait_for(lab: &Lab, urn: &Urn, condition: impl Fn(&Value) -> bool) -> Value {
+    until_some(&urn.to_string(), 2 * WAIT_TIMEOUT, || async {
+        let view = lab.operator.get(urn).await.map_err(|error| error.to_string())?;
         let status = view.status.unwrap_or_default();
         if condition(&status) { Ok(status) } else { Err(status.to_string()) }
     })

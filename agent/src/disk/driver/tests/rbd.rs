@@ -104,7 +104,7 @@ fn backups_know_the_changes_since_their_base(storage: &Storage) {
         };
         let snapshot = generation(number).backup;
         driver.take_snapshot(snapshot).unwrap();
-        let reader = storage.reader(uid, snapshot).for_backup(base.map(generation)).unwrap();
+        let reader = storage.reader(uid, snapshot, base.map(generation));
         driver.record_backup(snapshot, generation(number)).unwrap();
         let changed = [0, 12, 24].map(|mib| !reader.is_unchanged(mib * MIB..(mib + 1) * MIB));
         drop(reader);

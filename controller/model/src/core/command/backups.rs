@@ -23,6 +23,19 @@ pub struct StoredGeneration {
     /// The host found data of earlier backups missing or damaged.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub found_damage: bool,
+    /// What the host read of each disk. Empty from older agents, and before cluster version 6.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub reads: Vec<DiskRead>,
+}
+
+/// How much of a disk a backup has read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct DiskRead {
+    /// Bytes that were not taken from the base; `None` if unknown.
+    pub bytes: Option<u64>,
+    /// A full read found changes that the tracking had not recorded.
+    pub found_untracked_changes: bool,
 }
 
 /// The result of a probe of a target or bucket.

@@ -176,6 +176,11 @@ pub enum BackupEvent {
 }
 
 impl BackupEvent {
+    /// Returns whether the event says what a backup has read.
+    pub(crate) fn has_reads(&self) -> bool {
+        matches!(self, Self::StoredGeneration(stored) if !stored.reads.is_empty())
+    }
+
     /// Returns whether clusters from before format 2 know this event.
     pub(crate) fn is_of_format_1(&self) -> bool {
         matches!(self, Self::Stored(_) | Self::Checked(_) | Self::Removed | Self::Failed(_))

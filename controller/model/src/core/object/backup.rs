@@ -125,6 +125,13 @@ pub struct BackupDisk {
     pub customer_key: Option<Box<CustomerKey>>,
     /// Uid of the backup whose chunks it reuses.
     pub base: Option<Uuid>,
+    /// Bytes that were read from the volume, if its host has reported them.
+    pub read_bytes: Option<u64>,
+    /// Uid of the newest backup among itself and its ancestors that read the whole volume, if that is known.
+    pub last_full_read: Option<Uuid>,
+    /// The backup relied on change tracking that a later one found to be wrong.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub may_lack_changes: bool,
 }
 
 impl BackupDisk {
@@ -137,6 +144,9 @@ impl BackupDisk {
             boot: detail.boot,
             customer_key: detail.customer_key.clone(),
             base: None,
+            read_bytes: None,
+            last_full_read: None,
+            may_lack_changes: false,
         }
     }
 }

@@ -179,6 +179,7 @@ impl Tx {
                 if is_being_stored && detail.generation == Some(stored.generation) =>
             {
                 detail.accept(stored);
+                self.record_reads(&before, detail, &stored.reads);
                 return self.activate_backup(object);
             }
             BackupEvent::Checked(is_intact) if detail.is_stored() => {

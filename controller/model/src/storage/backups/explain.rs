@@ -39,6 +39,14 @@ pub(crate) fn explain(state: &State, object: &Object, backup: &BackupDetail) -> 
              data that it shares with this one again."
             ),
         ),
+        _ if backup.disks().any(|disk| disk.may_lack_changes) && !object.is_deleting() => (
+            "UntrackedChanges",
+            message!(
+                "backup.untracked-changes",
+                "A later backup found untracked changes to the volume, so parts of this backup may be older than the rest. \
+                 Prefer a backup without this warning, or check the data after a restore."
+            ),
+        ),
         Some((BackupTask::Check, _)) => (
             "BeingVerified",
             message!(

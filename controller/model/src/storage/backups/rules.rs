@@ -197,6 +197,8 @@ impl SpecRules for BackupSpec {
         if let Some(bytes) = backup.stored_bytes {
             fields.set("storedMB", bytes.div_ceil(1 << 20));
         }
+        let read_bytes: Option<u64> = backup.disks().map(|disk| disk.read_bytes).sum();
+        fields.set_some("readMB", read_bytes.map(|bytes| bytes.div_ceil(1 << 20)));
         fields.set("sizeGB", backup.size_gb());
         fields.set("skuRef", &backup.first.sku);
         fields.set("target", &backup.target);

@@ -70,7 +70,8 @@ impl Tx {
         spec.bucket_ref = bucket.as_ref().map(Reference::to_urn);
         spec.target = bucket.is_none().then(|| target.urn.name().to_owned());
         for disk in detail.disks_mut() {
-            disk.base = None;
+            (disk.base, disk.read_bytes, disk.last_full_read, disk.may_lack_changes) =
+                (None, None, None, false);
             disk.size_gb = found.sizes_gb.get(&disk.volume_uid).copied().unwrap_or(disk.size_gb);
         }
         let detail = BackupDetail {

@@ -27,6 +27,7 @@ pub(super) fn failed_host() -> World {
             bytes: 1,
             sizes_gb: vec![1],
             found_damage: false,
+            reads: Vec::new(),
         };
         world.back_up(&backup, BackupEvent::StoredGeneration(stored));
         if name != "unverified" {

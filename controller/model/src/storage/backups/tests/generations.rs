@@ -41,6 +41,7 @@ fn stored(world: &World, name: &str, size_gb: u32) -> BackupEvent {
         bytes: 1,
         sizes_gb: vec![size_gb],
         found_damage: false,
+        reads: Vec::new(),
     })
 }
 
@@ -198,4 +199,30 @@ fn a_restored_cluster_verifies_its_backups_again_and_lists_forgotten_ones() {
     begin(&mut world, "next");
     assert!(detail(&world, "next").generation.is_some());
     assert_eq!(detail(&world, "next").first.base, None, "deletes from before the restore may be in flight");
+}
+
+#[test]
+fn untracked_changes_put_the_backups_since_the_last_full_read_in_doubt() {
+    let mut world = upgraded();
+    world.upgrade(5);
+    world.upgrade(6);
+    let backups = [
+        ("a", Some(1024)),
+        ("b", Some(4)),
+        ("c", Some(1024)),
+        ("d", Some(8)),
+        ("e", None),
+        ("f", Some(1024)),
+    ];
+    for (name, read_mb) in backups {
+        begin(&mut world, name);
+        let BackupEvent::StoredGeneration(mut report) = stored(&world, name, 1) else { panic!() };
+        report.reads =
+            vec![crate::DiskRead { bytes: read_mb.map(|mb| mb << 20), found_untracked_changes: name == "f" }];
+        world.back_up(&backup(name), BackupEvent::StoredGeneration(report));
+        world.report("h1");
+        assert_eq!(world.status(&backup(name))["readMB"].as_u64(), read_mb);
+    }
+    let is_doubted = |name| world.status(&backup(name))["conditions"][0]["reason"] == "UntrackedChanges";
+    assert_eq!(backups.map(|(name, _)| is_doubted(name)), [false, false, false, true, true, false]);
 }

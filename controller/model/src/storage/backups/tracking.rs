@@ -1,0 +1,44 @@
+//! Records what backups have read, and marks those that relied on faulty change tracking (`docs/design/0054-change-tracking.md`).
+
+use uuid::Uuid;
+
+use super::lineage::base_of;
+use super::workspace_backups;
+use crate::core::command::backups::DiskRead;
+use crate::core::object::{BackupDetail, BackupDisk, Detail, Object};
+use crate::core::tx::Tx;
+
+impl Tx {
+    /// Records in `detail` what `backup` has read of each disk.
+    pub(super) fn record_reads(&mut self, backup: &Object, detail: &mut BackupDetail, reads: &[DiskRead]) {
+        for (disk, read) in detail.disks_mut().zip(reads) {
+            let (volume, size_bytes) = (disk.volume_uid, u64::from(disk.size_gb) << 30);
+            let inherited =
+                base_of(&self.state, disk).and_then(|base| base.disk(Some(volume)).last_full_read);
+            disk.read_bytes = read.bytes.map(|bytes| bytes.min(size_bytes));
+            let is_full =
+                disk.read_bytes == Some(size_bytes) || disk.base.is_none() || read.found_untracked_changes;
+            disk.last_full_read = if is_full { Some(backup.uid) } else { inherited };
+            if read.found_untracked_changes {
+                self.mark_possibly_incomplete(backup, volume, inherited);
+            }
+        }
+    }
+
+    /// Marks all backups of `volume` that descend from `last_full_read`, because the time of the untracked change is unknown.
+    fn mark_possibly_incomplete(&mut self, reporter: &Object, volume: Uuid, last_full_read: Option<Uuid>) {
+        let descends = |disk: &BackupDisk| {
+            disk.volume_uid == volume && disk.base.is_some() && disk.last_full_read == last_full_read
+        };
+        let affected = workspace_backups(&self.state, &reporter.urn).filter(|(object, other)| {
+            other.is_stored() && Some(object.uid) != last_full_read && other.disks().any(descends)
+        });
+        let affected: Vec<_> = affected.map(|(object, _)| object.clone()).collect();
+        for mut object in affected {
+            if let Detail::Backup(detail) = &mut object.detail {
+                detail.disks_mut().for_each(|disk| disk.may_lack_changes |= descends(disk));
+            }
+            self.write(object);
+        }
+    }
+}
