@@ -52,13 +52,14 @@ impl RbdVolume {
         {
             return Ok(image.snapshot_command("rm", &snapshot)?);
         }
-        // First, so that the mark can never apply to a later snapshot of this name.
-        self.forget_backup_base()?;
+        self.remove_kept_snapshot()?;
         let [from, to] = [snapshot, format!("{PREFIX}{backup}")].map(|name| format!("{}@{name}", image.name));
-        Ok(image.rbd(&["snap", "rename", &from, &to])?)
+        image.rbd(&["snap", "rename", &from, &to])?;
+        // The mark goes last, so that an interrupted attempt still keeps the snapshot.
+        Ok(self.pool.set_attribute(&self.attributes_object(), ATTRIBUTE, None)?)
     }
 
-    /// Removes the mark of an earlier snapshot with this name, which stays if that snapshot is deleted from a full pool.
+    /// Removes the mark of an earlier snapshot with this name, which stays after a crash, or a deletion from a full pool.
     pub(super) fn unmark(&self, snapshot: Uuid) -> Result<(), DiskError> {
         let marked = self.pool.attribute(&self.attributes_object(), ATTRIBUTE)?.unwrap_or_default();
         if marked.starts_with(&snapshot.to_string()) { self.forget_backup_base() } else { Ok(()) }
