@@ -226,3 +226,25 @@ fn untracked_changes_put_the_backups_since_the_last_full_read_in_doubt() {
     let is_doubted = |name| world.status(&backup(name))["conditions"][0]["reason"] == "UntrackedChanges";
     assert_eq!(backups.map(|(name, _)| is_doubted(name)), [false, false, false, true, true, false]);
 }
+
+#[test]
+fn changes_are_tracked_only_while_every_controller_and_agent_is_upgraded() {
+    let mut world = upgraded();
+    world.upgrade(5);
+    begin(&mut world, "b");
+    let is_tracked = |world: &World| {
+        crate::storage::snapshots::desired::desired_snapshot(&world.state, world.get(&backup("b")))
+            .track_changes
+    };
+    let run_agent = |world: &mut World, host, release: &str| {
+        let mut report = world.state.host_detail("h1").unwrap().report.clone();
+        report.agent_version = release.to_owned();
+        world.join(host, "a", report);
+    };
+    run_agent(&mut world, "h1", "0.5.0");
+    assert!(!is_tracked(&world));
+    world.upgrade(6);
+    assert!(is_tracked(&world));
+    run_agent(&mut world, "h2", "0.4.0");
+    assert!(!is_tracked(&world));
+}
