@@ -21,6 +21,7 @@ pub(crate) fn row(objects: &[Object]) -> Object {
     let mut detail = backup_with_generation();
     (detail.first.read_bytes, detail.first.may_lack_changes) = (Some(9), true);
     detail.first.last_full_read = detail.first.base;
+    detail.tracks_changes = true;
     let backup = objects.iter().find(|object| object.urn.kind() == Kind::Backup).unwrap();
     Object { detail: Detail::Backup(Box::new(detail)), ..backup.clone() }
 }

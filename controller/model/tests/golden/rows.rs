@@ -516,6 +516,7 @@ fn backup() -> BackupDetail {
         settings: None,
         schedule_uid: None,
         instance_uid: None,
+        tracks_changes: false,
     }
 }
 

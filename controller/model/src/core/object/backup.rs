@@ -61,6 +61,9 @@ pub struct BackupDetail {
     pub schedule_uid: Option<Uuid>,
     /// Uid of `instance`. None before cluster version 5.
     pub instance_uid: Option<Uuid>,
+    /// The host tracks the changes after its snapshot. This is decided at the request, so that other hosts cannot change it.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub tracks_changes: bool,
 }
 
 /// One attempt to store a backup in format 2. It names the attempt's files, and is never used again.
@@ -174,6 +177,7 @@ impl BackupDetail {
             settings: None,
             schedule_uid: None,
             instance_uid: None,
+            tracks_changes: false,
         }
     }
 

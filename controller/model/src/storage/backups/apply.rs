@@ -16,6 +16,7 @@ use rempart_api::storage::BlockStorageSpec;
 use rempart_api::{Kind, Phase, Urn, check_name, check_short_name};
 
 use super::lineage::inherited_verification;
+use super::tracking::may_track_changes;
 use super::workspace_backups;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::capacity::requirements;
@@ -81,6 +82,7 @@ impl Tx {
             settings: settings.map(Arc::new),
             schedule_uid: schedule.filter(|_| records_uids).map(|schedule| schedule.uid),
             instance_uid: instance.filter(|_| records_uids).map(|instance| instance.uid),
+            tracks_changes: may_track_changes(&self.state),
             ..BackupDetail::new(first, target.urn.name().into(), bucket)
         }));
         object.status.enter(Phase::Creating, self.now);

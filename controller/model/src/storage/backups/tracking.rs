@@ -1,12 +1,22 @@
-//! Records what backups have read, and marks those that relied on faulty change tracking (`docs/design/0054-change-tracking.md`).
+//! Change tracking: when hosts may use it, what each backup has read, and which backups relied on a faulty record
+//! (`docs/design/0054-change-tracking.md`).
 
 use uuid::Uuid;
 
 use super::lineage::base_of;
 use super::workspace_backups;
+use crate::core::agents::AgentFeature;
 use crate::core::command::backups::DiskRead;
 use crate::core::object::{BackupDetail, BackupDisk, Detail, Object};
+use crate::core::state::State;
 use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
+
+/// Returns whether volume files may get dirty bitmaps. All agents must know them, because a failover can take a file to any host.
+pub(super) fn may_track_changes(state: &State) -> bool {
+    state.core().version >= ClusterVersion::WITH_CHANGE_TRACKING
+        && !state.outdated_hosts().any(|host| state.lacks(host, AgentFeature::ChangeTracking))
+}
 
 impl Tx {
     /// Records in `detail` what `backup` has read of each disk.

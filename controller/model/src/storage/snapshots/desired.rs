@@ -2,11 +2,8 @@
 
 use uuid::Uuid;
 
-use crate::core::agents::AgentFeature;
 use crate::core::object::{Detail, Object, SnapshotState, SnapshotVolume};
 use crate::core::spec::Spec;
-use crate::core::state::State;
-use crate::core::version::ClusterVersion;
 
 /// A snapshot as the host of a volume should have it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,13 +22,7 @@ pub struct DesiredSnapshot {
     pub track_changes: bool,
 }
 
-/// Returns whether volume files may get dirty bitmaps. All agents must know them, because a failover can take a file to any host.
-fn may_track_changes(state: &State) -> bool {
-    state.core().version >= ClusterVersion::WITH_CHANGE_TRACKING
-        && !state.outdated_hosts().any(|host| state.lacks(host, AgentFeature::ChangeTracking))
-}
-
-pub(crate) fn desired_snapshot(state: &State, snapshot: &Object) -> DesiredSnapshot {
+pub(crate) fn desired_snapshot(snapshot: &Object) -> DesiredSnapshot {
     let (taken, is_over) = match &snapshot.detail {
         Detail::Snapshot(detail) => (detail.is_taken(), false),
         // Once the backup is stored, the volume's snapshot is no longer needed.
@@ -43,7 +34,7 @@ pub(crate) fn desired_snapshot(state: &State, snapshot: &Object) -> DesiredSnaps
         volumes: snapshot.snapshot_volumes().iter().map(|member| member.uid).collect(),
         present: !snapshot.is_deleting() && !is_over,
         taken,
-        track_changes: matches!(snapshot.detail, Detail::Backup(_)) && may_track_changes(state),
+        track_changes: matches!(&snapshot.detail, Detail::Backup(backup) if backup.tracks_changes),
         quiesce: matches!(&snapshot.spec, Spec::Snapshot(spec) if spec.quiesce)
             || matches!(&snapshot.spec, Spec::Backup(spec) if spec.quiesce),
     }

@@ -84,7 +84,7 @@ impl State {
             capture: volume.capture.as_ref().map(|capture| capture.image),
             snapshots: self
                 .snapshots_of(&object.urn)
-                .map(|(snapshot, _)| desired_snapshot(self, snapshot))
+                .map(|(snapshot, _)| desired_snapshot(snapshot))
                 .collect(),
             restore: self.snapshots_of(&object.urn).find_map(|(snapshot, member)| restore(snapshot, member)),
             copied_from: volume.copied_from,

@@ -231,10 +231,9 @@ fn untracked_changes_put_the_backups_since_the_last_full_read_in_doubt() {
 fn changes_are_tracked_only_while_every_controller_and_agent_is_upgraded() {
     let mut world = upgraded();
     world.upgrade(5);
-    begin(&mut world, "b");
-    let is_tracked = |world: &World| {
-        crate::storage::snapshots::desired::desired_snapshot(&world.state, world.get(&backup("b")))
-            .track_changes
+    let is_tracked = |world: &mut World, name| {
+        store(world, name);
+        crate::storage::snapshots::desired::desired_snapshot(world.get(&backup(name))).track_changes
     };
     let run_agent = |world: &mut World, host, release: &str| {
         let mut report = world.state.host_detail("h1").unwrap().report.clone();
@@ -242,9 +241,9 @@ fn changes_are_tracked_only_while_every_controller_and_agent_is_upgraded() {
         world.join(host, "a", report);
     };
     run_agent(&mut world, "h1", "0.5.0");
-    assert!(!is_tracked(&world));
+    assert!(!is_tracked(&mut world, "a"));
     world.upgrade(6);
-    assert!(is_tracked(&world));
+    assert!(is_tracked(&mut world, "b"));
     run_agent(&mut world, "h2", "0.4.0");
-    assert!(!is_tracked(&world));
+    assert!(!is_tracked(&mut world, "c"));
 }
