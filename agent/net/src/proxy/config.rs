@@ -16,7 +16,7 @@ use std::net::SocketAddr;
 
 use uuid::Uuid;
 
-use super::control::ServersInService;
+use super::control::{RENAME_SOCKET_WHILE_LOADING, ServersInService};
 use crate::balancing::in_service::members_in_service;
 use crate::balancing::{check_sources, proxy_addresses};
 use crate::network::health::HealthResults;
@@ -72,8 +72,11 @@ pub(crate) struct ProxyConfig {
 
 impl ProxyConfig {
     pub(crate) fn of(balancer: &Balancer, front: &Front, health: &HealthResults) -> ProxyConfig {
-        let mut config =
-            ProxyConfig { balancer: balancer.uid, text: COMMON.to_owned(), ..ProxyConfig::default() };
+        let mut config = ProxyConfig {
+            balancer: balancer.uid,
+            text: [RENAME_SOCKET_WHILE_LOADING, COMMON].concat(),
+            ..ProxyConfig::default()
+        };
         for frontend in balancer.proxied_frontends() {
             config.add_listener(frontend);
             if frontend.backends().any(|backend| backend.sends_proxy_header) {

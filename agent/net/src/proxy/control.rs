@@ -15,6 +15,17 @@ pub(super) const CLIENT_FRONTEND: &str = "clients";
 
 /// The name of the socket, which the unit has too.
 pub(super) const SOCKET_NAME: &str = "master";
+/// The address that the master binds. HAProxy sets the variable to the value of `-L` whenever it is executed.
+pub(super) const SOCKET_ADDRESS: &str = "abns@${HAPROXY_LOCALPEER}";
+/// The global settings that give the socket another name while the master loads a configuration.
+///
+/// Before version 3.1, the master binds the socket, forks a worker, and re-executes itself without the configuration to bind it again.
+/// If the name were the same and the worker had not yet closed its copy, the master would exit, and all workers with it.
+pub(super) const RENAME_SOCKET_WHILE_LOADING: &str = "\
+.if version_before(3.1)
+setenv HAPROXY_LOCALPEER loading
+.endif
+";
 const TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_ANSWER_BYTES: usize = 2 << 20;
 /// The number of commands that fit HAProxy's buffer together.

@@ -9,10 +9,11 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::config::ProxyConfig;
-use super::control::SOCKET_NAME;
+use super::control::{SOCKET_ADDRESS, SOCKET_NAME};
 use crate::host::HostConfig;
 use crate::kernel::namespace::run;
 
@@ -72,11 +73,11 @@ impl ProxyProcess {
         }
         match &self.unit {
             Some(unit) => systemctl("start", unit),
-            None if self.daemon().is_some() => Ok(()),
+            None if !self.daemon_processes()?.is_empty() => Ok(()),
             None => {
                 let mut command = Command::new(PROGRAM);
                 // The agent's environment can hold its join token.
-                command.env_clear().args(["-W", "-D", "-S", &format!("abns@{SOCKET_NAME}")]);
+                command.env_clear().args(["-W", "-D", "-L", SOCKET_NAME, "-S", SOCKET_ADDRESS]);
                 run(
                     command
                         .arg("-p")
@@ -112,20 +113,27 @@ impl ProxyProcess {
     }
 
     pub(super) fn stop(&self) -> io::Result<()> {
-        match (&self.unit, self.daemon()) {
-            (Some(unit), _) => systemctl("stop", unit),
-            // The workers end with their master. It would miss a gentler signal while it reloads.
-            (None, Some(master)) => Ok(kill_process(master, Signal::KILL)?),
-            (None, None) => Ok(()),
+        if let Some(unit) = &self.unit {
+            return systemctl("stop", unit);
         }
+        // The master would miss a gentler signal while it reloads. The workers can end with it before they get theirs.
+        self.daemon_processes()?.into_iter().try_for_each(|pid| match kill_process(pid, Signal::KILL) {
+            Ok(()) | Err(Errno::SRCH) => Ok(()),
+            Err(error) => Err(error.into()),
+        })
     }
 
-    /// Returns the daemon's master, unless it has ended. Another program may have its id by now.
-    fn daemon(&self) -> Option<Pid> {
-        let file = self.directory.join(PID_FILE);
-        let pid: i32 = fs::read_to_string(&file).ok()?.trim().parse().ok()?;
-        let arguments = fs::read_to_string(format!("/proc/{pid}/cmdline")).ok()?;
-        Pid::from_raw(pid).filter(|_| arguments.split('\0').any(|argument| Path::new(argument) == file))
+    /// Returns the daemon's master and workers, which have the path of its PID file among their arguments.
+    ///
+    /// In every reload, that file and the master's arguments are empty for a moment. Only the workers then show that the daemon runs.
+    fn daemon_processes(&self) -> io::Result<Vec<Pid>> {
+        let option = format!("\0-p\0{}\0", self.directory.join(PID_FILE).display());
+        let processes = fs::read_dir("/proc")?.flatten().filter_map(|entry| {
+            let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
+            let arguments = fs::read_to_string(entry.path().join("cmdline")).ok()?;
+            (arguments.starts_with(PROGRAM) && arguments.contains(&option)).then_some(pid)
+        });
+        Ok(processes.collect())
     }
 }
 

@@ -1,18 +1,23 @@
 //! HTTP, HTTPS and the PROXY protocol, through a real HAProxy on each of two hosts.
 
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
-use std::net::{IpAddr, TcpStream};
+use std::fs;
+use std::io::{self, ErrorKind, Write as _};
+use std::net::{IpAddr, Shutdown, TcpStream};
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixStream};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use rempart_net::{Front, Health, HealthCheck, HttpCheck, HttpSettings, Peers, PemBundle, ProxyState};
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::migrate;
 use super::public::{self, PUBLIC};
 use super::service::{CHECK, CLIENT, FAR, NEAR, Service, VIP, VIP_V6};
 use super::web::{HTTP, certificate, connect, curl, get, start_member};
-use crate::lab::{TIMEOUT, ip, kill_all, tunnel_address, wait};
+use crate::lab::{TIMEOUT, inside, ip, kill_all, tunnel_address, wait};
 use crate::leftovers::kernel;
 use crate::ownership::ProviderLink;
 use crate::tenant::ingress;
@@ -47,6 +52,21 @@ fn front(link: &ProviderLink, host: u8) -> String {
 
 fn processes(link: &ProviderLink) -> String {
     [1, 2].map(|host| ip(&format!("netns pids {}", front(link, host)))).concat()
+}
+
+fn pid_file(link: &ProviderLink, host: u8) -> PathBuf {
+    link.rulesets_dir.path().join(format!("{host}/proxies/{}/haproxy.pid", front(link, host)))
+}
+
+/// Waits until the answer of the master in `front` to `command` contains `text`.
+fn await_answer(front: &str, command: &str, text: &str) {
+    let address = SocketAddr::from_abstract_name(format!("{:\0<107}", "master")).unwrap();
+    wait(&format!("the master answers `{command}`"), || {
+        let mut socket = inside(front, || UnixStream::connect_addr(&address)).ok()?;
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+        writeln!(socket, "{command}").and_then(|()| socket.shutdown(Shutdown::Write)).ok()?;
+        io::read_to_string(socket).ok()?.contains(text).then_some(())
+    });
 }
 
 /// Waits until host 1 finds this many addresses of proxies healthy, and puts that in force.
@@ -177,6 +197,38 @@ fn certificates_are_chosen_by_name_and_renewed_without_a_failed_request() {
 }
 
 #[test]
+fn a_reload_survives_a_new_worker_that_is_scheduled_late() {
+    let link = ProviderLink::new();
+    let _service = start(&link);
+    let held = connect(&link.lab.world(), PUBLIC[0], 81);
+    let greeting = get(&held).unwrap();
+
+    let master = fs::read_to_string(pid_file(&link, 1)).unwrap().trim().to_owned();
+    let signal =
+        |pid: &str, signal| kill_process(Pid::from_raw(pid.parse().unwrap()).unwrap(), signal).unwrap();
+    let workers = || fs::read_to_string(format!("/proc/{master}/task/{master}/children")).unwrap();
+    // The worker must be stopped before it closes the sockets that it inherits. Even a loop without a pause can miss that moment.
+    for _ in 0..6 {
+        let (old, began) = (workers(), Instant::now());
+        signal(&master, Signal::USR2);
+        let worker = loop {
+            if let Some(new) =
+                workers().split_whitespace().find(|pid| !old.split_whitespace().any(|old| old == *pid))
+            {
+                break new.to_owned();
+            }
+            assert!(began.elapsed() < TIMEOUT, "the reload starts no worker");
+        };
+        signal(&worker, Signal::STOP);
+        await_answer(&front(&link, 1), "show proc", &worker);
+        signal(&worker, Signal::CONT);
+        await_answer(&front(&link, 1), "@1 show info", &format!("Pid: {worker}"));
+    }
+    assert_eq!(get(&held).unwrap(), greeting);
+    assert_eq!(answers(&link.lab.world(), PUBLIC[0], 80).len(), 2);
+}
+
+#[test]
 fn neither_a_change_of_health_nor_a_new_agent_reloads_a_proxy() {
     let link = ProviderLink::new();
     let mut service = start(&link);
@@ -237,7 +289,7 @@ fn guests_avoid_the_proxy_of_a_dead_host_and_learn_of_a_removed_one() {
 fn tenants_stay_apart_and_a_deleted_proxy_leaves_nothing() {
     let link = ProviderLink::new();
     let mut first = start(&link);
-    let pids = processes(&link);
+    let (pids, first_pid_file) = (processes(&link), pid_file(&link, 1));
     let mut second = Service::start(&link.lab, first.hosts.clone(), 302, None);
     start_member(&second.guests[NEAR], "other");
     second.tenant.balancers[0].front = Some(Front { hosts: vec![tunnel_address(2)], ..Front::default() });
@@ -252,12 +304,14 @@ fn tenants_stay_apart_and_a_deleted_proxy_leaves_nothing() {
 
     let open = connect(&first.guests[CLIENT].namespace, VIP, 81);
     get(&open).unwrap();
+    // The file is empty for a moment in every reload.
+    fs::write(first_pid_file, "").unwrap();
     for service in [&mut first, &mut second] {
         service.tenant.balancers.clear();
         service.apply();
     }
     let runs = |pid: &str| {
-        std::fs::read_link(format!("/proc/{pid}/exe")).is_ok_and(|program| program.ends_with("haproxy"))
+        fs::read_link(format!("/proc/{pid}/exe")).is_ok_and(|program| program.ends_with("haproxy"))
     };
     wait("the processes end", || (!pids.lines().any(runs)).then_some(()));
     assert!(host.proxies().is_empty() && link.lab.namespaces().iter().all(|name| !name.contains("frt")));
