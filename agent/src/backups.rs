@@ -79,14 +79,20 @@ pub struct Backups {
 
 impl Backups {
     /// Creates the context for `volumes`, on the current Tokio runtime.
-    pub fn new(controllers: Controllers, volumes: Volumes, mib_per_second: u32, stop: StopSignal) -> Self {
+    pub fn new(
+        controllers: Controllers,
+        volumes: Volumes,
+        mib_per_second: u32,
+        full_read_days: u16,
+        stop: StopSignal,
+    ) -> Self {
         Self {
             controllers,
             volumes,
             stop,
             runtime: Handle::current(),
             rate_limit: u64::from(mib_per_second) << 20,
-            full_read_days: 0,
+            full_read_days,
             bucket_networks: Vec::new(),
         }
     }
@@ -95,12 +101,6 @@ impl Backups {
     #[must_use]
     pub fn allowing(self, bucket_networks: Vec<IpNet>) -> Self {
         Self { bucket_networks, ..self }
-    }
-
-    /// Reads only the changes of volumes, except once in so many days.
-    #[must_use]
-    pub fn with_full_read_days(self, full_read_days: u16) -> Self {
-        Self { full_read_days, ..self }
     }
 
     /// Runs backup tasks until shutdown.

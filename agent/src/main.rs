@@ -192,10 +192,14 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     };
     let consoles = Consoles::new(volumes.clone(), hypervisor.clone(), controllers.clone(), networks.clone());
     let source = ImageSource::new(controllers.clone(), stop.clone());
-    let backups =
-        Backups::new(controllers.clone(), volumes.clone(), arguments.backup_mib_per_second, stop.clone())
-            .allowing(arguments.bucket_networks)
-            .with_full_read_days(arguments.backup_full_read_days);
+    let backups = Backups::new(
+        controllers.clone(),
+        volumes.clone(),
+        arguments.backup_mib_per_second,
+        arguments.backup_full_read_days,
+        stop.clone(),
+    )
+    .allowing(arguments.bucket_networks);
     tokio::spawn(backups.clone().run(ledger.clone()));
     let disks = Arc::new(LocalDisks {
         volumes: volumes.clone(),

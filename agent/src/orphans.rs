@@ -267,10 +267,10 @@ fn execute_order(
     match order {
         OrphanOrder::LetGo if found.is_superseded => Ok(()),
         OrphanOrder::LetGo => pool::unlink_volume(&host.data, uid),
-        OrphanOrder::Remove => match fs::remove_dir_all(&quarantine_dir) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => durable::sync_directory(&host.data.quarantine_dir()),
-        },
+        OrphanOrder::Remove => {
+            durable::or_missing(fs::remove_dir_all(&quarantine_dir))?;
+            durable::sync_directory(&host.data.quarantine_dir())
+        }
         OrphanOrder::Quarantine if domain.is_some_and(|domain| domain.definition.is_none()) => {
             Err(io::Error::other("a domain with this UUID exists that Rempart does not manage"))
         }

@@ -150,18 +150,18 @@ impl<'a> Checkpoint<'a> {
 
     /// Records the changes up to `snapshot`, which has been taken.
     pub(crate) fn commit(self, snapshot: Uuid) -> io::Result<()> {
-        let mut journal = ChangeJournal::new(self.scope, self.new_bitmap, snapshot);
-        if let Some(mut earlier) = self.earlier {
-            match self.bitmaps.dirty_ranges(&earlier.bitmap) {
-                Ok(dirty) => {
-                    earlier.append(snapshot, &dirty);
-                    journal = ChangeJournal { bitmap: journal.bitmap, ..earlier };
-                }
-                Err(error) => {
-                    tracing::info!(%snapshot, %error, "the dirty bitmap is unusable, so the backup reads the whole volume")
-                }
+        let journal = match self.earlier.map(|earlier| (self.bitmaps.dirty_ranges(&earlier.bitmap), earlier))
+        {
+            Some((Ok(dirty), mut earlier)) => {
+                earlier.append(snapshot, &dirty);
+                ChangeJournal { bitmap: self.new_bitmap, ..earlier }
             }
-        }
+            Some((Err(error), _)) => {
+                tracing::info!(%snapshot, %error, "the dirty bitmap is unusable, so the backup reads the whole volume");
+                ChangeJournal::new(self.scope, self.new_bitmap, snapshot)
+            }
+            None => ChangeJournal::new(self.scope, self.new_bitmap, snapshot),
+        };
         // The file is rewritten in place, because it is also the lock. The first sync ensures that a power cut leaves no mixture of two
         // journals; a partial one does not parse.
         self.file.set_len(0)?;

@@ -226,9 +226,6 @@ impl GuestFiles for LocalDisks {
 
     fn remove_run_dir(&self, instance: Uuid) -> Result<(), DiskError> {
         let path = self.volumes.data.run_dir(instance);
-        match fs::remove_dir_all(&path) {
-            Err(cause) if cause.kind() != io::ErrorKind::NotFound => Err(DiskError::Io { path, cause }),
-            _ => Ok(()),
-        }
+        durable::or_missing(fs::remove_dir_all(&path)).map(drop).map_err(DiskError::at(&path))
     }
 }

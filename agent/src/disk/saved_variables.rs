@@ -78,12 +78,9 @@ impl SavedVariables {
 
     /// Deletes all stores of the volume.
     pub fn delete(&self) -> Result<(), DiskError> {
-        match fs::remove_dir_all(&self.directory) {
-            Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
-                Err(DiskError::at(&self.directory)(cause))
-            }
-            _ => Ok(()),
-        }
+        durable::or_missing(fs::remove_dir_all(&self.directory))
+            .map(drop)
+            .map_err(DiskError::at(&self.directory))
     }
 }
 

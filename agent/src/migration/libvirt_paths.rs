@@ -1,5 +1,6 @@
 //! The files in libvirt's directories that a migration uses: sockets, QEMU's pid file and a guest's log.
 
+use crate::durable::or_missing;
 use crate::vm::sockets::LibvirtRunDir;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use std::fs::{self, OpenOptions};
@@ -77,13 +78,5 @@ impl QemuProcess {
             Err(rustix::io::Errno::SRCH) => Ok(()),
             sent => Ok(sent?),
         }
-    }
-}
-
-/// Turns the error of a missing file into `None`.
-pub(super) fn or_missing<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
-    match outcome {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        outcome => outcome.map(Some),
     }
 }

@@ -7,13 +7,13 @@ use super::channel::{
     Cancelled, Channel, HandOver, Layout, Offer, OfferedVolume, Open, Purpose, connection_error,
 };
 use super::files::{self, FileHead, FileRole, Throttle};
-use super::libvirt_paths::or_missing;
 use super::mirror::{Mirror, MirrorTarget};
 use super::{MigrationError, Migrations, Result};
 use crate::desired::migration::{Migration, MigrationOrder};
 use crate::disk::source::DiskSource;
 use crate::disk::volume_path::VolumePath;
 use crate::disk::{DiskError, overlay, usage};
+use crate::durable::or_missing;
 use crate::layout::overlay_file;
 use crate::ledger::migrations::{MigrationActivity, MigrationProgress, MigrationRecord};
 use crate::ledger::power::PowerStep;

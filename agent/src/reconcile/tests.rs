@@ -71,7 +71,7 @@ impl TestHost {
         let (stopper, stop) = StopSender::new();
         let controllers = crate::identity::tests::controllers(self.controllers.clone());
         let volumes = crate::disk::volumes::Volumes::new(host.data.clone(), ledger.keys().clone());
-        let backups = Backups::new(controllers.clone(), volumes.clone(), 1, stop.clone());
+        let backups = Backups::new(controllers.clone(), volumes.clone(), 1, 0, stop.clone());
         let source = ImageSource::new(controllers, stop.clone());
         let disks =
             Arc::new(LocalDisks { volumes, images: host.images.clone(), source, backups, offered_mib: None });

@@ -1,5 +1,6 @@
 //! Sockets between this agent and a guest's QEMU, in libvirt's runtime directory, under names that AppArmor allows.
 
+use crate::durable::or_missing;
 use crate::layout::create_directory;
 use std::fs::{self, File};
 use std::io;
@@ -58,10 +59,7 @@ impl LibvirtRunDir {
     }
 
     pub(crate) fn remove_sockets(&self, job: Uuid) -> io::Result<()> {
-        match fs::remove_dir_all(self.path().join(Self::sockets_of(job))) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            removed => removed,
-        }
+        or_missing(fs::remove_dir_all(self.path().join(Self::sockets_of(job)))).map(drop)
     }
 
     /// Returns a socket of a job. libvirt's AppArmor profile lets a guest's QEMU use names of this form, and no other QEMU.

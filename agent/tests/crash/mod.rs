@@ -716,7 +716,7 @@ fn an_agent() {
         let own = blob_service::credentials(&directory, &Identity::Host("h1".to_owned()));
         let controllers = Controllers::new(vec![controller.clone()], own);
         controllers.set_leader(Some(controller));
-        let backups = Backups::new(controllers.clone(), volumes.clone(), 1, stop.clone());
+        let backups = Backups::new(controllers.clone(), volumes.clone(), 1, 0, stop.clone());
         (ImageSource::new(controllers, stop), backups)
     };
     let disks =

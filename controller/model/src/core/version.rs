@@ -223,7 +223,7 @@ impl ClusterVersion {
     pub const WITH_ENDPOINT_DOMAINS: ClusterVersion = ClusterVersion(6);
     /// The first version in which a model can have a token for its hub.
     pub const WITH_HUB_TOKENS: ClusterVersion = ClusterVersion(6);
-    /// The first version in which hosts track the changes to volume files, and report what a backup has read.
+    /// The first version in which hosts track the changes to volume files, and report the read statistics of backups.
     pub const WITH_CHANGE_TRACKING: ClusterVersion = ClusterVersion(6);
 
     /// Returns the next version.

@@ -23,12 +23,12 @@ pub struct StoredGeneration {
     /// The host found data of earlier backups missing or damaged.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub found_damage: bool,
-    /// What the host read of each disk. Empty from older agents, and before cluster version 6.
+    /// The read statistics of each disk. Empty from older agents, and before cluster version 6.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub reads: Vec<DiskRead>,
 }
 
-/// How much of a disk a backup has read.
+/// The read statistics of one disk in a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct DiskRead {

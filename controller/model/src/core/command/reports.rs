@@ -176,7 +176,7 @@ pub enum BackupEvent {
 }
 
 impl BackupEvent {
-    /// Returns whether the event says what a backup has read.
+    /// Returns whether the event has read statistics.
     pub(crate) fn has_reads(&self) -> bool {
         matches!(self, Self::StoredGeneration(stored) if !stored.reads.is_empty())
     }

@@ -1,4 +1,4 @@
-//! Change tracking: when hosts may use it, what each backup has read, and which backups relied on a faulty record
+//! Change tracking: when hosts may use it, the read statistics of backups, and which backups relied on a faulty record
 //! (`docs/design/0054-change-tracking.md`).
 
 use uuid::Uuid;
@@ -19,7 +19,7 @@ pub(super) fn may_track_changes(state: &State) -> bool {
 }
 
 impl Tx {
-    /// Records in `detail` what `backup` has read of each disk.
+    /// Records the read statistics of `backup`'s disks in `detail`.
     pub(super) fn record_reads(&mut self, backup: &Object, detail: &mut BackupDetail, reads: &[DiskRead]) {
         for (disk, read) in detail.disks_mut().zip(reads) {
             let (volume, size_bytes) = (disk.volume_uid, u64::from(disk.size_gb) << 30);
