@@ -3,9 +3,10 @@
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use rempart_tests::released_programs;
+use rempart_tests::{released_programs, tenant_command};
 
 use super::backups::{backup, verified};
+use super::export::succeeds;
 use super::*;
 
 /// Keeps the periodic full read out of a test that asserts what is read.
@@ -196,6 +197,39 @@ async fn tracking_outlasts_a_stop_and_an_interrupted_export_on_an_encrypted_volu
     lab.alice.put(&volume("data"), &of_size(2)).await.expect("it may grow");
     lab.wait_for_status(&volume("data"), "to have grown", |status| status["sizeGB"] == 2).await;
     series.check(&lab, Reads::Everything).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tracking_outlasts_a_restart_of_the_leader_and_a_concurrent_export() {
+    let mut lab = Lab::open_with(1, &[NO_FULL_READS]).await;
+    let target = create_backup_target(&lab.operator, "main").await;
+    let uid = start_guest(&lab, "web").await;
+    let data = new_volume(&lab, "web", "data").await;
+    let mut series = BackupSeries::new("data", target.path());
+    series.back_up(&lab, Reads::Everything).await;
+
+    series.write(&lab).await;
+    lab.cluster.kill(1);
+    lab.cluster.start_controller(1).expect("it starts");
+    lab.cluster.ready(1).await.expect("it is ready");
+    series.back_up(&lab, Reads::Changes).await;
+
+    Shell::open(&lab, &uid).write(&data, "kept").await;
+    let home = tempfile::tempdir().expect("a home");
+    let mut command = tenant_command(&lab.cluster, home.path(), "export out");
+    let export = tokio::task::spawn_blocking(move || stdout_of(&mut command));
+    while !export.is_finished() {
+        series.back_up(&lab, Reads::Changes).await;
+    }
+    export.await.expect("the export succeeds");
+    series.check(&lab, Reads::Changes).await;
+
+    let before = lab.domains();
+    succeeds(&lab, home.path(), "import out -w back");
+    succeeds(&lab, home.path(), "start web -w back");
+    let imported = lab.new_domain(&before).await;
+    lab.wait_for_console(&imported, "tiny: ready").await;
+    Shell::open(&lab, &imported).check(&data, "kept").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
