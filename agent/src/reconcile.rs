@@ -35,6 +35,7 @@ mod lanes;
 mod repeats;
 mod retry;
 pub mod round_scope;
+mod self_stops;
 #[cfg(test)]
 pub(crate) mod tests;
 mod workers;
@@ -168,6 +169,7 @@ impl Reconciler {
         let input =
             plan::PlanInput { ledger: &ledger, world: &world, host: &self.executor.host, pressed: &pressed };
         let mut plans = plan::plan(input);
+        self_stops::persist(&self.executor, &plans, &self.claimed).await;
         self.judge_absence(&ledger, &mut plans);
         self.retries.keep(|object, desired| {
             !scope.contains(object)

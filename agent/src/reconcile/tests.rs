@@ -9,6 +9,7 @@ use crate::disk::local::LocalDisks;
 use crate::execute::SharedLedger;
 use crate::layout::{DataDir, DataDirLock};
 use crate::ledger::Ledger;
+use crate::ledger::power::SelfStopCause;
 use crate::plan::tests::{INSTANCE, VOLUME, instance, stamp, volume};
 use crate::stop::{StopSender, StopSignal};
 use crate::vm::OffCause;
@@ -226,9 +227,31 @@ async fn guest_shut_down_unobserved_stays_off_across_a_reboot() {
         let observed =
             agent.wait_for(|observed| observed.instances.get(&INSTANCE).is_some_and(|i| !i.running)).await;
         assert_eq!(observed.instances[&INSTANCE].off_cause(), wire::PowerOffCause::Guest, "{boot}");
-        // Work in progress finishes first.
         agent.end().await;
         assert_eq!(host.hypervisor.starts(), 1, "{boot}");
+    }
+}
+
+#[tokio::test]
+async fn self_stop_is_durable_although_its_step_cannot_run() {
+    for (cause, claim, expected) in [
+        (OffCause::Shutdown, Claim::Volume(VOLUME), Some(SelfStopCause::ByGuest)),
+        (OffCause::Crashed, Claim::Volume(VOLUME), Some(SelfStopCause::Crashed)),
+        (OffCause::HostShutdown { over: false }, Claim::Volume(VOLUME), None),
+        // A running step of the instance may have outdated the observation.
+        (OffCause::Shutdown, Claim::Instance(INSTANCE), None),
+    ] {
+        let host = TestHost::new();
+        let agent = host.agent("boot-1");
+        agent.want(|_| {});
+        agent.wait_for_running(true, 1).await;
+        agent.end().await;
+        host.hypervisor.go_off(INSTANCE, cause);
+        let (mut core, _agent) = host.core("boot-1");
+        core.claimed.insert(claim);
+        core.round().await;
+        let stored = LedgerSnapshot::read(&core.executor.host.data.ledger_dir()).unwrap();
+        assert_eq!(stored.power[&INSTANCE].ended, expected, "{cause:?} with {:?}", core.claimed);
     }
 }
 
