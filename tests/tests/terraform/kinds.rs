@@ -6,7 +6,7 @@ use rempart_api::Kind;
 use rempart_terraform::kinds::{RESOURCES, Resource};
 use rempart_terraform::schema::{Attribute, Presence};
 use rempart_terraform::value::{Object, Value};
-use serde_json::json;
+use serde_json::{Value as Json, json};
 
 use crate::terraform::client::{Fixture, fixture, object};
 use crate::terraform::driver::{TerraformCli, has_terraform};
@@ -141,14 +141,14 @@ provider "rempart" {
     let cli = TerraformCli::with_configuration(dir.path(), &text, &environment);
     cli.succeeds("init");
     cli.succeeds("plan -generate-config-out=made.tf");
-    let plan = cli.succeeds("plan");
-    assert!(plan.contains(&format!("{} to import, 0 to add", samples.len())), "{plan}");
-    let changes = plan
-        .lines()
-        .filter(|line| ["~", "+", "- ", "-/"].iter().any(|mark| line.trim_start().starts_with(mark)));
-    let is_wait = |line: &&str| {
-        line.contains("~ resource") || line.contains("~ state") || line.contains("~ update in-place")
-    };
-    let changes: Vec<_> = changes.filter(|line| !is_wait(line)).collect();
-    assert_eq!(changes, [""; 0], "{plan}");
+    cli.succeeds("plan -out=saved");
+    let mut plan: Json = serde_json::from_str(&cli.succeeds("show -json saved")).expect("JSON");
+    let resources = plan["resource_changes"].as_array_mut().expect("a list");
+    assert_eq!(resources.len(), samples.len());
+    for change in resources.iter_mut().map(|resource| &mut resource["change"]) {
+        let state = change["before"].get_mut("state").map(|state| std::mem::replace(state, json!("active")));
+        let action = if state.is_none_or(|state| state == "active") { "no-op" } else { "update" };
+        let id = change["importing"]["id"].as_str().expect("an import");
+        assert_eq!((&change["actions"], &change["after"]), (&json!([action]), &change["before"]), "{id}");
+    }
 }

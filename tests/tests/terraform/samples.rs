@@ -165,7 +165,8 @@ pub(crate) fn samples() -> Vec<Sample> {
         ),
         sample(
             in_workspace(Kind::SecurityGroupRule, "item"),
-            json!({ "direction": "egress" }),
+            // In a printed plan, these lines look like changes.
+            json!({ "direction": "egress", "annotations": { "a": "+ b\n- c\n" } }),
             json!({
                 "direction": "ingress", "protocol": "tcp", "version": "IPv4", "ports": { "from": 1, "to": 9 },
                 "sourceRef": ["10.0.0.0/8"], "annotations": { "a": "b" },
