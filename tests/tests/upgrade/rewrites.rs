@@ -63,6 +63,10 @@ async fn rewrite_everything(commit: &str, version: u32) {
     });
     put(&fixture, &Urn::global(Kind::Host, "fenced"), &bmc, &json!({})).await;
     coverage.additions.insert((Kind::Host, "/spec/bmcPassword".to_owned()));
+    // No client can read a token back, so every update omits it. `models::split` checks that the hub still gets it.
+    let gated = json!({ "hub": "https://127.0.0.1:1", "repository": "a/b", "hubToken": "t" });
+    put(&fixture, &Urn::global(Kind::Model, "gated"), &gated, &json!({})).await;
+    coverage.additions.insert((Kind::Model, "/spec/hubToken".to_owned()));
     let (cluster, dir) = (&fixture.cluster, fixture.dir.path());
     Release { programs: &programs, version, cluster, dir, tenants: &["acme"] }
         .rewrite_all(&mut coverage)
@@ -71,6 +75,7 @@ async fn rewrite_everything(commit: &str, version: u32) {
     let stored = ReleaseData::unpack("cbd8cd2c/ceph").expect("it is there");
     let cluster = &Cluster::start_layout(stored.layout().expect("ports"), &[]).await.expect("a cluster");
     cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
+    add_domains(cluster).await;
     let tenants = &["acme", "globex"];
     Release { programs: &programs, version, cluster, dir, tenants }.rewrite_all(&mut coverage).await;
 
@@ -89,6 +94,15 @@ async fn rewrite_everything(commit: &str, version: u32) {
             assert_eq!(coverage.by_provider.contains(&kind), is_managed, "{kind:?}");
         }
     }
+}
+
+/// Gives the stored model endpoint an automatic certificate, which its release did not offer.
+async fn add_domains(cluster: &Cluster) {
+    let alice = cluster.client(1, "alice").expect("a client");
+    let endpoint = Urn::in_workspace(Kind::ModelEndpoint, "globex", "demo", "chat");
+    let mut spec = json!(alice.get(&endpoint).await.expect("an endpoint"))["spec"].take();
+    (spec["domains"], spec["publicIp"]) = (json!(["ai.example"]), json!(true));
+    alice.put(&endpoint, &json!({ "spec": spec })).await.expect("an update");
 }
 
 /// The programs of a release, with a cluster of today's controllers.
