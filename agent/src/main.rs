@@ -274,6 +274,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     }
     let counted = networks.clone();
     let context = SessionContext {
+        network_reports: networks.as_deref().map(Networks::reports).unwrap_or_default(),
         hello_source: introduction,
         ledger,
         notify,

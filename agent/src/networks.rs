@@ -74,20 +74,26 @@ pub struct Networks {
     applied: Mutex<BTreeMap<Uuid, NetworkSlot>>,
     /// NICs of guests that this process has started, and when.
     started: Mutex<BTreeMap<Uuid, Instant>>,
-    /// Public addresses that the kernel answers or stands by for; none until they were first read.
-    public: watch::Sender<Option<BTreeSet<IpAddr>>>,
-    /// Those of them that this host holds, and therefore claims.
+    reports: NetworkReports,
+    /// The public addresses that this host holds, and therefore claims.
     held: watch::Sender<BTreeSet<IpAddr>>,
     /// The file that keeps the policy across restarts, so that guests stay online and filtered without the controllers.
     policy_file: PathBuf,
     policy_changed: Notify,
-    /// The host's own network; none until it was first read.
-    survey: watch::Sender<Option<HostSurvey>>,
     /// The network check that the controllers are running.
     check: watch::Sender<Option<NetworkCheck>>,
     check_result: Mutex<Option<CheckResult>>,
-    /// The health of the load balancers' members on this host; none until the networks were first reconciled.
-    health: watch::Sender<Option<MemberHealth>>,
+}
+
+/// The reports on a host's networks that its session passes on. Each is `None` until it is known.
+#[derive(Clone, Default)]
+pub struct NetworkReports {
+    /// The public addresses that the kernel answers or stands by for.
+    pub public_addresses: watch::Sender<Option<BTreeSet<IpAddr>>>,
+    /// The host's own network.
+    pub survey: watch::Sender<Option<HostSurvey>>,
+    /// The health of the load balancers' members on this host.
+    pub health: watch::Sender<Option<MemberHealth>>,
 }
 
 type NetworkSlot = Arc<Mutex<Option<Arc<Network>>>>;
@@ -102,15 +108,18 @@ impl Networks {
             notify: Notify::new(),
             applied: Mutex::default(),
             started: Mutex::default(),
-            public: watch::Sender::default(),
+            reports: NetworkReports::default(),
             held: watch::Sender::default(),
             policy_file,
             policy_changed: Notify::new(),
-            survey: watch::Sender::default(),
             check: watch::Sender::default(),
             check_result: Mutex::default(),
-            health: watch::Sender::default(),
         })
+    }
+
+    /// Returns the channels of its reports.
+    pub fn reports(&self) -> NetworkReports {
+        self.reports.clone()
     }
 
     /// Signals that the ledger has changed.

@@ -21,7 +21,7 @@ use crate::execute::SharedLedger;
 use crate::fencing::{self, Fencing};
 use crate::identity::Controllers;
 use crate::ledger::{LedgerError, Removal};
-use crate::networks::Networks;
+use crate::networks::{NetworkReports, Networks};
 use crate::reconcile::Observations;
 use crate::report::{self, Observation};
 use crate::stop::StopSignal;
@@ -31,7 +31,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tonic::{Status, Streaming};
@@ -87,6 +87,8 @@ pub struct SessionContext {
     pub notify: Arc<Notify>,
     /// The networks, which are also woken after a ledger change.
     pub networks: Option<Arc<Networks>>,
+    /// The reports on those networks.
+    pub network_reports: NetworkReports,
     /// The observations to report.
     pub observations: Observations,
     /// The storage pools in Ceph, which follow drains and the epochs of volumes.
@@ -141,12 +143,12 @@ impl Session {
         heartbeats.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         // Report the current observation at once.
         observations.mark_changed();
-        let networks = self.context.networks.as_deref();
-        let mut public = networks.map_or_else(|| watch::channel(None).1, Networks::public_addresses);
+        let reports = &self.context.network_reports;
+        let mut public = reports.public_addresses.subscribe();
         public.mark_changed();
-        let mut surveys = networks.map_or_else(|| watch::channel(None).1, Networks::surveys);
+        let mut surveys = reports.survey.subscribe();
         surveys.mark_changed();
-        let mut health = networks.map_or_else(|| watch::channel(None).1, Networks::member_health);
+        let mut health = reports.health.subscribe();
         health.mark_changed();
         let (controllers, heard) = (self.controllers.clone(), Notify::new());
         let mut successor =

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use rempart_net::{BalancerTraffic, CheckKey, Health, Network, ProxyState, ProxyTraffic};
 use rempart_proto::agent::v1 as wire;
-use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::Networks;
@@ -20,11 +19,6 @@ const PAUSE: Duration = Duration::from_millis(250);
 const MAX_RESULTS: usize = 20_000;
 
 impl Networks {
-    /// Returns a receiver of the health of the members on this host.
-    pub fn member_health(&self) -> watch::Receiver<Option<wire::MemberHealth>> {
-        self.health.subscribe()
-    }
-
     /// Returns the counters per load balancer. Blocks.
     pub fn balancer_traffic(&self) -> BTreeMap<Uuid, BalancerTraffic> {
         self.counters(|network| self.plane.balancer_traffic(network).ok())
@@ -66,7 +60,7 @@ impl Networks {
     /// Publishes the results of the NICs on this host, if they have changed. Blocks.
     pub(super) fn publish_health(&self) {
         // Reading under the channel's lock keeps an older report from replacing a newer one.
-        self.health.send_if_modified(|known| {
+        self.reports.health.send_if_modified(|known| {
             let networks = self.ledger.lock().snapshot().networks;
             let balanced: Vec<_> =
                 networks.values().flatten().filter(|network| !network.balancers.is_empty()).collect();

@@ -10,7 +10,6 @@ use std::{fs, io};
 use rempart_identity::file::write_public;
 use rempart_net::{HostPolicy, HostSurvey};
 use rempart_proto::agent::v1 as wire;
-use tokio::sync::watch;
 
 use super::Networks;
 use crate::stop::StopSignal;
@@ -41,11 +40,6 @@ impl Networks {
         }
     }
 
-    /// Returns a receiver of the surveys of the host's own network.
-    pub fn surveys(&self) -> watch::Receiver<Option<wire::HostSurvey>> {
-        self.survey.subscribe()
-    }
-
     /// Adapts the rules to the policy and to the host's configuration, until the agent stops.
     pub(super) async fn follow_policy(self: Arc<Self>, stop: StopSignal) {
         let mut applied = None;
@@ -74,12 +68,12 @@ impl Networks {
             Ok(survey) => message(survey, self.check_result.lock().clone()),
             Err(error) => return tracing::warn!(%error, "failed to apply the network policy; retrying"),
         };
-        if self.survey.borrow().as_ref() != Some(&survey) {
+        if self.reports.survey.borrow().as_ref() != Some(&survey) {
             survey
                 .problems
                 .iter()
                 .for_each(|problem| tracing::warn!(problem, "guests may have no internet access"));
-            self.survey.send_replace(Some(survey));
+            self.reports.survey.send_replace(Some(survey));
         }
     }
 }

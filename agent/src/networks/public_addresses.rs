@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rempart_net::{FrontRole, Network};
-use tokio::sync::watch;
 
 use super::Networks;
 use crate::admission::AdmissionState;
@@ -21,11 +20,6 @@ const REPEATS_PER_ROUND: usize = 16;
 const ROUNDS_PER_CYCLE: usize = 20;
 
 impl Networks {
-    /// Returns a receiver of the public addresses that the kernel answers for, or stands by for.
-    pub fn public_addresses(&self) -> watch::Receiver<Option<BTreeSet<IpAddr>>> {
-        self.public.subscribe()
-    }
-
     /// Disconnects a refused host, and reconnects one that is admitted again. Returns false on failure. Blocks.
     pub(super) fn update_uplink(&self, admission: AdmissionState) -> bool {
         if admission == AdmissionState::Refused {
@@ -54,7 +48,9 @@ impl Networks {
             let held = &present & &desired;
             self.held.send_if_modified(|known| std::mem::replace(known, held) != *known);
             let present = Some(present);
-            self.public.send_if_modified(|known| std::mem::replace(known, present.clone()) != present);
+            self.reports
+                .public_addresses
+                .send_if_modified(|known| std::mem::replace(known, present.clone()) != present);
             Ok(())
         });
         outcome.inspect_err(|error| tracing::warn!(%error, "public addresses could not be updated")).is_ok()

@@ -28,6 +28,7 @@ fn dial(host: &TestHost, agent: &TestAgent, controllers: &[&str]) -> JoinHandle<
     let controllers = crate::identity::tests::controllers(controllers);
     let data = crate::layout::DataDir::new(&host.root);
     let context = SessionContext {
+        network_reports: Default::default(),
         ceph: Default::default(),
         fencing: Fencing::new(data.clone()),
         consoles: Consoles::new(

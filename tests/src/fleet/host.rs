@@ -1,6 +1,6 @@
 //! One simulated host: an agent assembled as in `rempart-agent`, on a simulated hypervisor and disks.
 //!
-//! Unlike the real agent, it has no metrics and does not monitor serial logs, which simulated guests do not write.
+//! Unlike the real agent, it serves no metrics and does not monitor serial logs, which simulated guests do not write.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,6 +17,7 @@ use rempart_agent::fencing::Fencing;
 use rempart_agent::identity::{self, Controllers, JoinTokenSource};
 use rempart_agent::layout::{DataDir, DataDirLock};
 use rempart_agent::ledger::Ledger;
+use rempart_agent::networks::NetworkReports;
 use rempart_agent::reconcile::Reconciler;
 use rempart_agent::session::introduction::HelloSource;
 use rempart_agent::session::{self, SessionContext};
@@ -40,6 +41,7 @@ pub(crate) struct Settings {
     pub(crate) zone: String,
     pub(crate) capacity: Capacity,
     pub(crate) pooled_volumes: Option<PathBuf>,
+    pub(crate) has_services: bool,
     pub(crate) system_uuid: Option<Uuid>,
     pub(crate) boot_delay: Duration,
     pub(crate) poll_interval: Duration,
@@ -132,6 +134,7 @@ pub(crate) async fn start(
         networks: None,
     };
     let (core, notify, observations) = Reconciler::new(executor, settings.poll_interval);
+    let network_reports = NetworkReports::default();
     let introduction = Arc::new(HelloSource {
         migration: None,
         system_uuid: settings.system_uuid,
@@ -140,7 +143,9 @@ pub(crate) async fn start(
         boot_id,
         capacity: settings.capacity,
         disk: None,
-        underlay: None,
+        underlay: settings
+            .has_services
+            .then(|| crate::services::start(&controllers, &ledger, &network_reports)),
         hypervisor,
         ledger: ledger.clone(),
     });
@@ -151,6 +156,7 @@ pub(crate) async fn start(
         ledger,
         notify,
         networks: None,
+        network_reports,
         observations,
         consoles,
         stop: stop.clone(),

@@ -10,6 +10,7 @@
 
 mod host;
 mod host_set;
+mod services;
 mod tokens;
 
 use std::io::{BufRead as _, Write as _};
@@ -62,6 +63,9 @@ struct Arguments {
     /// Directory, shared with other fleets, that records the volumes in Ceph. Enables the pools connected in the data directories.
     #[arg(long)]
     pooled_volumes: Option<PathBuf>,
+    /// Makes the hosts accept networks and backup tasks, and report metrics. A guest with a NIC then cannot start.
+    #[arg(long)]
+    services: bool,
     /// SMBIOS UUID that the hosts report.
     #[arg(long)]
     system_uuid: Option<uuid::Uuid>,
@@ -126,6 +130,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
             disk_mib: arguments.disk_mib,
         },
         pooled_volumes: arguments.pooled_volumes,
+        has_services: arguments.services,
         system_uuid: arguments.system_uuid,
         boot_delay: Duration::from_millis(arguments.boot_ms),
         poll_interval: Duration::from_secs(arguments.look_every_seconds),

@@ -22,6 +22,7 @@ mod memory;
 mod one;
 mod placement;
 mod plane;
+mod region;
 mod restart;
 mod table;
 mod wire;
@@ -38,7 +39,7 @@ fn number(name: &str, default: usize) -> usize {
 }
 
 /// `BENCH_WHAT` selects benchmarks by prefix: placement, apply, one, create, growth-vms, growth-hosts, growth-page, leader, burst,
-/// memory, idle, start, restart. Sizes are set by `BENCH_REPLICAS` (1,3), `BENCH_AGENTS` (10,1000), `BENCH_INSTANCES` (2000 per
+/// memory, region, idle, start, restart. Sizes are set by `BENCH_REPLICAS` (1,3), `BENCH_AGENTS` (10,1000), `BENCH_INSTANCES` (2000 per
 /// round), `BENCH_ROUNDS` (3), `BENCH_CLIENTS` (32), and each benchmark's own variables. `BENCH_BASELINE` names the binaries
 /// of another build, and enables the benchmark `baseline`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -108,6 +109,9 @@ async fn fleet() {
             leader::benchmark(&mut plane, rounds, &mut table).await;
         }
         plane.close();
+    }
+    if wanted("region") {
+        region::benchmark(most_replicas, &mut table).await;
     }
     if wanted("idle") {
         idle::benchmark(most_replicas, &mut table).await;

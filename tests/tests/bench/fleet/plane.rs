@@ -7,7 +7,7 @@ use std::time::Duration;
 use rempart_api::client::Client;
 use rempart_api::{Kind, Urn};
 use rempart_tests::{Cluster, Layout, SimulatedFleet, fleet_directory, instance, volume};
-use serde_json::json;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::cpu::{CpuClock, CpuUsage};
@@ -22,6 +22,8 @@ const IDLE_WINDOW: Duration = Duration::from_secs(2);
 pub(crate) struct ControlPlane {
     pub(crate) cluster: Cluster,
     pub(crate) fleets: Vec<SimulatedFleet>,
+    /// Command-line flags for the fleets that are started from now on.
+    pub(crate) fleet_flags: &'static [&'static str],
     /// An operator's clients of replicas 1, 2, ...
     pub(crate) operators: Vec<Client>,
     pub(crate) requests: Arc<Requests>,
@@ -31,6 +33,7 @@ pub(crate) struct ControlPlane {
 
 /// A builder of alice's requests.
 pub(crate) struct Requests {
+    client: Client,
     token: String,
     /// Addresses of the replicas.
     pub(crate) addresses: Vec<String>,
@@ -56,7 +59,7 @@ impl ControlPlane {
     /// Like [`ControlPlane::open`], with the binaries in `programs` instead of the current build.
     pub(crate) async fn open_with(replicas: usize, programs: Option<&Path>) -> ControlPlane {
         let dir = tempfile::Builder::new().prefix("rb").tempdir_in("/tmp").expect("a temporary directory");
-        let log = std::env::var("BENCH_LOG").unwrap_or_else(|_| "warn".to_owned());
+        let log = std::env::var("BENCH_LOG").unwrap_or_else(|_| "warn,rempart_daemon=info".to_owned());
         let settings = [
             ("REMPART_LOG", log.as_str()),
             ("REMPART_HTTP_CONNECTIONS", "16000"),
@@ -76,6 +79,7 @@ impl ControlPlane {
             alice.url(urn).trim_start_matches(&cluster.layout.url(1)).trim_end_matches("/x").to_owned()
         };
         let requests = Requests {
+            client: alice.clone(),
             token: cluster.layout.token("alice").expect("a token"),
             addresses: (1..=replicas)
                 .map(|id| cluster.layout.url(id).trim_start_matches("http://").to_owned())
@@ -88,6 +92,7 @@ impl ControlPlane {
         ControlPlane {
             cluster,
             fleets: Vec::new(),
+            fleet_flags: &[],
             operators,
             requests,
             memory: fleet_directory(),
@@ -134,7 +139,7 @@ impl ControlPlane {
             let some = existing..hosts.min(existing + HOSTS_PER_PROCESS);
             let dir = self.memory.path().join(self.fleets.len().to_string());
             let layout = &self.cluster.layout;
-            let fleet = SimulatedFleet::start(&dir, layout, some, &addresses, &[]);
+            let fleet = SimulatedFleet::start(&dir, layout, some, &addresses, self.fleet_flags);
             let fleet = fleet.await.expect("a fleet");
             took += fleet.joined_in;
             self.fleets.push(fleet);
@@ -227,6 +232,17 @@ impl Requests {
 
     fn send(&self, method: &str, path: &str, body: &str) -> Vec<u8> {
         request(method, path, &self.token, body)
+    }
+
+    /// Builds a request to any resource or collection.
+    pub(crate) fn to(&self, method: &str, urn: &Urn, body: &str) -> Vec<u8> {
+        let url = self.client.url(urn);
+        let (_, path) = url.split_once(&self.addresses[0]).expect("a URL of the first replica");
+        self.send(method, path.trim_end_matches('/'), body)
+    }
+
+    pub(crate) fn put(&self, urn: &Urn, spec: &Value) -> Vec<u8> {
+        self.to("PUT", urn, &json!({ "spec": spec }).to_string())
     }
 
     /// Builds the PUT of an instance's volume, which has the instance's name.
