@@ -25,6 +25,7 @@ use rempart_model::{
 use uuid::Uuid;
 
 use crate::fleet::Fleet;
+use crate::pacing::pause_after;
 use crate::pki::Sealer;
 use crate::raft::Node;
 use crate::replica::{Replica, now, propose_as_system};
@@ -61,6 +62,7 @@ impl CertificateOrders {
         // The names that each tenant is ordering.
         let mut busy: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         loop {
+            let began = Instant::now();
             for certificate in self.replica.state().certificates_to_order(now()) {
                 let (tenant, names) = (certificate.urn.tenant().to_owned(), certificate.ordered_names());
                 if running.len() < MAX_ORDERS
@@ -79,7 +81,7 @@ impl CertificateOrders {
                 Some(tenant) = running.next() => {
                     busy.remove(&tenant);
                 }
-                () = tokio::time::sleep(PAUSE) => {}
+                () = tokio::time::sleep(pause_after(began.elapsed(), PAUSE)) => {}
             }
         }
     }

@@ -14,6 +14,7 @@
 mod descriptor;
 mod events;
 mod fairness;
+mod queue;
 mod record;
 
 use std::collections::BTreeMap;
@@ -21,27 +22,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rempart_api::Kind;
 use rempart_identity::require_host;
 use rempart_model::{
     BackupCommand, BackupEvent, BackupTask, Command, Detail, Failure, Object, Spec, State, VOLUME_GROWN,
-    backup_task, backups_to_reverify, is_forgotten, targets_to_probe,
+    backup_task, backups_to_reverify, is_forgotten,
 };
 use rempart_proto::backup::v1 as wire;
 use rempart_proto::backup::v1::backups_server::{Backups as BackupsRpc, BackupsServer};
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
+use crate::pacing::pause_after;
 use crate::pki::Sealer;
 use crate::raft::Node;
 use crate::replica::{Replica, propose_as_system};
 use descriptor::BackupDescriptor;
 use fairness::FailureTimes;
+use queue::{Job, JobQueue};
 
 /// Long-poll timeout of a host's request for a task.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(20);
-/// Interval between State checks during that wait.
+/// Minimum pause between two scans for jobs.
+const MIN_PAUSE: Duration = Duration::from_millis(50);
+/// Interval between scans while State is unchanged, because leases and backoffs expire.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Lease time: an assigned task is not given to another host for this long.
 const LEASE_TIME: Duration = Duration::from_secs(3600);
@@ -58,6 +63,8 @@ struct Inner {
     node: Node,
     replica: Replica,
     sealer: Arc<Sealer>,
+    queue: watch::Sender<Arc<JobQueue>>,
+    lease_ended: Notify,
     holds: Mutex<BTreeMap<Uuid, BackupHold>>,
     failure_times: Mutex<FailureTimes>,
     unchecked: Mutex<Option<(Instant, Arc<[Uuid]>)>>,
@@ -104,6 +111,8 @@ impl BackupDispatcher {
             node,
             replica,
             sealer,
+            queue: watch::Sender::default(),
+            lease_ended: Notify::new(),
             holds: Mutex::default(),
             failure_times: Mutex::default(),
             unchecked: Mutex::default(),
@@ -123,52 +132,98 @@ impl BackupDispatcher {
         }
     }
 
-    /// Picks the most urgent thing that this host can do: a task of a backup, or else the probe of a target.
-    fn pick<'a>(&self, state: &'a State, worker: &BackupWorker) -> Option<(&'a Object, Option<BackupTask>)> {
-        let (now, unchecked) = (Instant::now(), self.due_for_verification(state));
-        let mut holds = self.0.holds.lock();
+    /// Keeps the queue up to date whenever this replica leads.
+    pub async fn run(self) {
+        self.0.node.while_leading(|| self.follow_state()).await;
+    }
+
+    async fn follow_state(&self) {
+        let mut states = self.0.replica.watch();
+        loop {
+            states.mark_unchanged();
+            let dispatcher = self.clone();
+            let work = match tokio::task::spawn_blocking(move || dispatcher.refresh_queue()).await {
+                Ok(work) => work,
+                Err(error) => return tracing::error!(%error, "failed to scan for backup jobs"),
+            };
+            tokio::time::sleep(pause_after(work, MIN_PAUSE)).await;
+            tokio::select! {
+                Ok(()) = states.changed() => {}
+                () = self.0.lease_ended.notified() => {}
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
+            }
+        }
+    }
+
+    /// Drops the holds that have ended, and wakes the waiting workers if the queue has changed. Returns the duration of the scan.
+    fn refresh_queue(&self) -> Duration {
+        // The state is read under the locks, so that it contains every failure that they record.
+        let (mut holds, mut failure_times) = (self.0.holds.lock(), self.0.failure_times.lock());
+        let (state, now) = (self.0.replica.state(), Instant::now());
+        let is_working = |worker: &BackupWorker| !state.has_failed(&worker.host);
+        holds.retain(|uid, hold| {
+            hold.expires_at > now && hold.worker.as_ref().map_or_else(|| is_failing(&state, *uid), is_working)
+        });
+        failure_times.retain(|uid| is_failing(&state, uid));
+        let (held, failures) = (holds.keys().copied().collect(), failure_times.clone());
+        drop((holds, failure_times));
+        // A restored cluster assigns nothing until it accepts writes.
+        if state.read_only().is_some() {
+            return Duration::ZERO;
+        }
+        let (unchecked, began) = (self.due_for_verification(&state), Instant::now());
+        let (queue, work) = (JobQueue::scan(&state, &unchecked, held, &failures), began.elapsed());
+        if **self.0.queue.borrow() != queue {
+            self.0.queue.send_replace(Arc::new(queue));
+        }
+        work
+    }
+
+    /// Ends the lease of a worker's previous job.
+    fn release(&self, worker: &BackupWorker) {
         let is_own =
             |other: &BackupWorker| (&other.host, other.of_tenants) == (&worker.host, worker.of_tenants);
-        let is_working = |other: &BackupWorker| !is_own(other) && !state.has_failed(&other.host);
-        holds.retain(|uid, hold| {
-            hold.expires_at > now && hold.worker.as_ref().map_or_else(|| is_failing(state, *uid), is_working)
-        });
-        let open = state.in_flight().chain(unchecked.iter().filter_map(|uid| state.by_uid(*uid)));
-        let backups = open.filter_map(|object| {
-            let Detail::Backup(detail) = &object.detail else { return None };
-            let (task, required_host) = backup_task(state, object)?;
+        let mut holds = self.0.holds.lock();
+        let before = holds.len();
+        holds.retain(|_, hold| !hold.worker.as_ref().is_some_and(is_own));
+        if holds.len() < before {
+            self.0.lease_ended.notify_one();
+        }
+    }
+
+    /// Leases the most urgent job that a worker can do: a task of a backup, or the probe of a target.
+    fn pick<'a>(
+        &self,
+        state: &'a State,
+        queue: &JobQueue,
+        worker: &BackupWorker,
+    ) -> Option<(&'a Object, Option<BackupTask>)> {
+        let mut holds = self.0.holds.lock();
+        let job = queue.first_for(worker, |job| {
+            let free = state.by_uid(job.uid).filter(|_| !holds.contains_key(&job.uid));
+            let Some(object) = free.filter(|object| Job::of(state, object).as_ref() == Some(job)) else {
+                return false;
+            };
+            let Detail::Backup(detail) = &object.detail else { return worker.knows_generations };
             // Format 1 needs a single writer. In format 2 this only avoids duplicate reads, and never delays a new backup.
-            let may_overlap =
-                task == BackupTask::Store && detail.generation.is_some() && worker.knows_generations;
+            let may_overlap = job.task == Some(BackupTask::Store)
+                && detail.generation.is_some()
+                && worker.knows_generations;
             let is_busy = || {
                 holds.values().flat_map(|hold| &hold.volumes).any(|volume| detail.contains_volume(*volume))
             };
-            let is_moving =
-                state.by_uid(detail.first.volume_uid).is_some_and(|volume| state.is_transferring(volume));
-            let is_eligible = required_host.is_none_or(|required_host| required_host == worker.host)
-                && !(task == BackupTask::Store && is_moving)
-                && detail.bucket.is_some() == worker.of_tenants
-                && (worker.knows_generations || detail.stored_generation().is_none());
-            (is_eligible && (may_overlap || !is_busy())).then_some((&**object, Some(task)))
-        });
-        let kind = if worker.of_tenants { Kind::BackupBucket } else { Kind::BackupTarget };
-        let probes =
-            targets_to_probe(state, kind).filter(|_| worker.knows_generations).map(|target| (target, None));
-        let mut turns = self.0.failure_times.lock();
-        turns.retain(|uid| is_failing(state, uid));
-        let (object, task) = backups
-            .chain(probes)
-            .filter(|(object, _)| !holds.contains_key(&object.uid))
-            .min_by_key(|(object, task)| turns.rank(object.uid, *task, object.modified_at))?;
-        let (volumes, in_hand) = match &object.detail {
-            Detail::Backup(detail) => (detail.disks().map(|disk| disk.volume_uid).collect(), LEASE_TIME),
+            (worker.knows_generations || detail.stored_generation().is_none()) && (may_overlap || !is_busy())
+        })?;
+        let object = state.by_uid(job.uid)?;
+        let (volumes, lease_time) = match &object.detail {
+            Detail::Backup(detail) => (detail.volume_uids(), LEASE_TIME),
             _ => (Vec::new(), FAILURE_BACKOFF),
         };
         holds.insert(
-            object.uid,
-            BackupHold { worker: Some(worker.clone()), volumes, expires_at: now + in_hand },
+            job.uid,
+            BackupHold { worker: Some(worker.clone()), volumes, expires_at: Instant::now() + lease_time },
         );
-        Some((object, task))
+        Some((object, job.task))
     }
 
     /// Writes an event to the log, and starts the backoff for a failed backup or target.
@@ -236,33 +291,31 @@ impl BackupsRpc for BackupDispatcher {
         let wire::NextRequest { of_tenants, knows_generations } = *request.get_ref();
         let worker = BackupWorker { host: require_host(&request)?, of_tenants, knows_generations };
         let deadline = Instant::now() + LONG_POLL_TIMEOUT;
-        let mut last_index = None;
+        let (mut queues, mut leadership) = (self.0.queue.subscribe(), self.0.node.leadership());
+        self.release(&worker);
         loop {
             self.check_leads()?;
+            let queue = queues.borrow_and_update().clone();
             let state = self.0.replica.state();
-            // A restored cluster assigns nothing until it accepts writes.
-            if last_index != Some(state.applied_index()) && state.read_only().is_none() {
-                last_index = Some(state.applied_index());
-                if let Some((object, task)) = self.pick(&state, &worker) {
-                    let is_legacy_store = task == Some(BackupTask::Store) && !knows_generations;
-                    if let Some(failure) = growth_failure(&state, object).filter(|_| is_legacy_store) {
-                        self.submit(worker.host.clone(), object.uid, BackupEvent::Failed(failure)).await?;
-                        continue;
-                    }
-                    let (sealer, mut next) = (&*self.0.sealer, wire::NextResponse::default());
-                    match task {
-                        Some(task) => {
-                            next.task = Some(BackupDescriptor::of(&state, sealer, object)?.task(task)?)
-                        }
-                        None => next.probe = Some(descriptor::probe(&state, sealer, object)?),
-                    }
-                    return Ok(Response::new(next));
+            if let Some((object, task)) = self.pick(&state, &queue, &worker) {
+                let is_legacy_store = task == Some(BackupTask::Store) && !knows_generations;
+                if let Some(failure) = growth_failure(&state, object).filter(|_| is_legacy_store) {
+                    self.submit(worker.host.clone(), object.uid, BackupEvent::Failed(failure)).await?;
+                    continue;
                 }
+                let (sealer, mut next) = (&*self.0.sealer, wire::NextResponse::default());
+                match task {
+                    Some(task) => next.task = Some(BackupDescriptor::of(&state, sealer, object)?.task(task)?),
+                    None => next.probe = Some(descriptor::probe(&state, sealer, object)?),
+                }
+                return Ok(Response::new(next));
             }
-            if Instant::now() >= deadline {
-                return Ok(Response::new(wire::NextResponse::default()));
+            drop((queue, state));
+            tokio::select! {
+                Ok(()) = queues.changed() => {}
+                Ok(()) = leadership.changed() => {}
+                () = tokio::time::sleep_until(deadline) => return Ok(Response::new(wire::NextResponse::default())),
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 

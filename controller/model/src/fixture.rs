@@ -137,6 +137,7 @@ impl World {
         let before = self.stored_objects();
         let admitted = self.state.admit(&decoded);
         assert_eq!(self.stored_objects(), before, "admission modified the state");
+        let old = self.state.clone();
         let applied = self.state.apply(self.state.applied_index() + 1, &decoded);
         assert_eq!(applied.outcome, admitted, "admission and apply returned different outcomes");
         assert!(
@@ -144,6 +145,15 @@ impl World {
             "a refused command modified the state"
         );
         self.state.check();
+        if (old.servers_changed(), &old.core.network)
+            == (self.state.servers_changed(), &self.state.core.network)
+        {
+            assert_eq!(
+                old.closed_servers(),
+                self.state.closed_servers(),
+                "sessions would not send the new policy"
+            );
+        }
         transcript::record_entry(&self.state, &applied);
         applied
     }

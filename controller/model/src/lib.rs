@@ -129,10 +129,10 @@ pub use network::trace::{trace, trace_to_balancer, trace_to_public_address};
 pub use preview::{preview_drain, preview_migration};
 pub use standing::{Audience, limit_seconds, scaled, standing};
 pub use storage::backups::lineage::{GenerationRetention, base_of, inherited_verification, retention};
-pub use storage::backups::targets::{is_forgotten, needs_scan, targets_to_probe};
+pub use storage::backups::targets::{is_forgotten, needs_probe, needs_scan};
 pub use storage::backups::{
-    BackupTask, ScheduledAction, VOLUME_GROWN, backup_task, backups_to_reverify, check_time_zone, scheduled,
-    volumes_without_backup, workspace_backups,
+    BackupTask, ScheduledAction, VOLUME_GROWN, backup_task, backups_of, backups_to_reverify, check_time_zone,
+    scheduled, volumes_without_backup,
 };
 pub use storage::snapshots::desired::DesiredSnapshot;
 pub use storage::volumes::desired::{DesiredVolume, ResourceOrigin};

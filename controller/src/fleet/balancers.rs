@@ -121,11 +121,14 @@ pub(super) struct ReportedHealth {
     nics: Option<BTreeMap<Uuid, HealthResults>>,
     proxies: BTreeMap<Uuid, ProxyState>,
     acme_tokens: AcmeTokens,
+    /// Whether the state was found to have this report, and nothing on the host has changed since.
+    is_recorded: bool,
 }
 
 impl ReportedHealth {
     /// Replaces the report. Results that this release cannot read are omitted.
     pub(super) fn set(&mut self, report: &proto::MemberHealth) {
+        self.invalidate();
         let proxy = |report: &proto::ProxyReport| {
             let state = match report.state() {
                 proto::ProxyState::Failed => ProxyState::Failed,
@@ -160,8 +163,13 @@ impl ReportedHealth {
         }
     }
 
+    /// Makes the next [`ReportedHealth::record`] compare every NIC of the host again.
+    pub(super) fn invalidate(&mut self) {
+        self.is_recorded = false;
+    }
+
     /// Proposes the results that the state lacks. A report can precede the arrival of its instance, so heartbeats repeat this call.
-    pub(super) async fn record(&self, session: &SessionGuard) -> Result<(), Status> {
+    pub(super) async fn record(&mut self, session: &SessionGuard) -> Result<(), Status> {
         let confirmed = &session.fleet.inner.acme_tokens;
         confirmed.lock().insert(session.host.clone(), self.acme_tokens.clone());
         let state = session.fleet.inner.replica.state();
@@ -179,6 +187,9 @@ impl ReportedHealth {
                 let command = NetworkCommand::Proxy(session.host.clone(), *balancer, *proxy);
                 session.commit(Command::Network(Box::new(command))).await?;
             }
+        }
+        if std::mem::replace(&mut self.is_recorded, true) {
+            return Ok(());
         }
         let changes = Vec::from_iter(state.health_changes(&session.host, report));
         for some in changes.chunks(NICS_PER_ENTRY) {

@@ -1,14 +1,15 @@
 //! Builds network messages for a host. A network is sent in full whenever it differs from the last one sent.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use prost::Message as _;
-use rempart_api::Urn;
 use rempart_api::fleet_network::NetworkPolicy;
 use rempart_api::network::{Direction, IpVersion};
+use rempart_api::{Kind, Urn};
 use rempart_model::{
-    DesiredGroup, DesiredNetwork, DesiredRouter, DesiredRule, DesiredSubnet, LocalNic, Peers, RemoteNic,
-    State,
+    DesiredGroup, DesiredNetwork, DesiredRouter, DesiredRule, DesiredSubnet, FleetNetworkState, LocalNic,
+    Peers, RemoteNic, State,
 };
 use rempart_proto::agent::v1 as proto;
 use uuid::Uuid;
@@ -26,6 +27,8 @@ pub(super) struct CarriedNetworks {
     compiled_with: NetworkPolicy,
     /// The last policy that was sent.
     sent_policy: Option<proto::HostPolicy>,
+    /// The inputs of that policy: [`State::servers_changed`], and the installation's network settings.
+    policy_inputs: Option<(u64, Arc<FleetNetworkState>)>,
 }
 
 impl CarriedNetworks {
@@ -49,7 +52,15 @@ impl CarriedNetworks {
 
     /// Returns the policy for a host that carries networks, unless its agent has it already.
     pub(super) fn unsent_policy(&mut self, state: &State, host: &str) -> Option<proto::HostPolicy> {
-        let servers = state.has_networking(host).then(|| state.closed_servers())?;
+        // The policy lists every server, which is too much work for each heartbeat. Only a running check changes it without new inputs.
+        let inputs =
+            state.has_networking(host).then(|| (state.servers_changed(), state.core().network.clone()))?;
+        let is_checking = self.sent_policy.as_ref().is_some_and(|policy| policy.check.is_some());
+        if self.policy_inputs.as_ref() == Some(&inputs) && !is_checking {
+            return None;
+        }
+        self.policy_inputs = Some(inputs);
+        let servers = state.closed_servers();
         let policy = proto::HostPolicy {
             host_uplink: state.network_policy().host_uplink,
             servers: to_strings(servers.public),
@@ -57,6 +68,29 @@ impl CarriedNetworks {
             check: check_order(state, host),
         };
         (self.sent_policy.replace(policy.clone()).as_ref() != Some(&policy)).then_some(policy)
+    }
+
+    /// Like [`CarriedNetworks::changes`] for the networks among `changed`. Visits the host's guests only if one may have left.
+    pub(super) fn changes_among(
+        &mut self,
+        sealer: &Sealer,
+        state: &State,
+        host: &str,
+        changed: &BTreeSet<Urn>,
+        sent: &mut LastSent,
+    ) -> Vec<proto::Network> {
+        let mut changes = Vec::new();
+        for urn in changed.iter().filter(|urn| urn.kind() == Kind::Network) {
+            // A network that was sent under this name, but with another uid, has to be removed.
+            let is_same = |network: &DesiredNetwork| self.uids.contains(&network.uid) || !sent.contains(urn);
+            let Some(network) = state.desired_network(host, urn).filter(is_same) else {
+                let is_remaining = |other: &Urn| other >= urn && changed.contains(other);
+                changes.extend(self.changes(sealer, state, host, is_remaining, sent));
+                break;
+            };
+            changes.extend(self.update(sealer, urn, network, sent));
+        }
+        changes
     }
 
     /// Returns the updates for `host` among the networks for which `may_differ` holds, and the removals among those that it has.
@@ -70,14 +104,10 @@ impl CarriedNetworks {
     ) -> Vec<proto::Network> {
         let local = state.networks_on(host);
         let mut changes = Vec::new();
-        for (urn, uid) in local.iter().filter(|(urn, _)| may_differ(urn)) {
-            let Some(network) = state.desired_network(host, urn) else { continue };
-            // A network that returns to a host may equal the last one sent, which the host has removed since.
-            let is_new = self.uids.insert(*uid);
-            let message = message(network, sealer);
-            if sent.changed(urn, &message.encode_to_vec()) || is_new {
-                changes.push(message);
-            }
+        for urn in local.keys().filter(|urn| may_differ(urn)) {
+            changes.extend(
+                state.desired_network(host, urn).and_then(|network| self.update(sealer, urn, network, sent)),
+            );
         }
         let current_uids: BTreeSet<&Uuid> = local.values().collect();
         self.uids.retain(|uid| {
@@ -88,6 +118,20 @@ impl CarriedNetworks {
             !is_removed
         });
         changes
+    }
+
+    /// Returns the message for a network, unless the host has it already.
+    fn update(
+        &mut self,
+        sealer: &Sealer,
+        urn: &Urn,
+        network: DesiredNetwork,
+        sent: &mut LastSent,
+    ) -> Option<proto::Network> {
+        // A network that returns to a host may equal the last one sent, which the host has removed since.
+        let is_new = self.uids.insert(network.uid);
+        let message = message(network, sealer);
+        (sent.changed(urn, &message.encode_to_vec()) || is_new).then_some(message)
     }
 }
 

@@ -225,6 +225,7 @@ async fn serve(
             }
             () = changes.notified() => {
                 let mut changed = changes.take();
+                health.invalidate();
                 let state = fleet.inner.replica.state();
                 // Revoking or re-enrolling a host changes its object, which wakes this session.
                 crate::pki::check_caller(&state, certificate, tonic::Code::PermissionDenied)?;
@@ -248,11 +249,10 @@ async fn serve(
                     send(outgoing, MessageToAgent::Desired(full)).await?;
                 }
                 let mut desired = delta(fleet, &state, host, &changed, &mut sent)?;
-                let all_networks = itself || desired.migrations.is_some();
-                if all_networks || changed.iter().any(|urn| urn.kind() == Kind::Network) {
-                    let may_differ = |urn: &Urn| all_networks || changed.contains(urn);
-                    desired.networks = carried.changes(&fleet.inner.sealer, &state, host, may_differ, &mut sent);
-                }
+                desired.networks = match itself || desired.migrations.is_some() {
+                    true => carried.changes(&fleet.inner.sealer, &state, host, |_| true, &mut sent),
+                    false => carried.changes_among(&fleet.inner.sealer, &state, host, &changed, &mut sent),
+                };
                 let now_ordered = orders(&state, host);
                 if now_ordered != ordered {
                     desired.orders = Some(now_ordered.clone());

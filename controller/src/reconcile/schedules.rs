@@ -17,7 +17,11 @@ fn until_next_check() -> Duration {
 /// Proposes due backups and deletions until the task is dropped.
 pub(super) async fn run(node: &Node, replica: &Replica) {
     loop {
-        for one in scheduled(&replica.state(), now()) {
+        // The evaluation reads every scheduled backup. In this task, it would hold up the other reconcilers, failovers included.
+        let state = replica.state();
+        let due = tokio::task::spawn_blocking(move || scheduled(&state, now())).await;
+        let due = due.inspect_err(|error| tracing::error!(%error, "failed to evaluate the backup schedules"));
+        for one in due.unwrap_or_default() {
             let (urn, command) = match one {
                 ScheduledAction::Create(urn, spec) => {
                     let put = PutCommand {

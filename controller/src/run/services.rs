@@ -20,6 +20,7 @@ use crate::instance_metrics::MetricsStore;
 use crate::pki::Enrolment;
 use crate::service::{Observations, Service, Settings as ServiceSettings};
 use crate::store::projection::{Health, Projection};
+use crate::volume_backups::BackupDispatcher;
 use crate::{http, reconcile};
 
 /// All services, and the channels through which background tasks report to them.
@@ -29,6 +30,7 @@ pub(super) struct Services {
     pub(super) authenticator: Arc<Authenticator>,
     pub(super) enrolment: Enrolment,
     pub(super) blobs: Blobs,
+    pub(super) volume_backups: BackupDispatcher,
     pub(super) consoles: Consoles,
     /// Settings of the REST API.
     pub(super) http: Arc<http::HttpSettings>,
@@ -168,6 +170,7 @@ impl Services {
             authenticator,
             enrolment,
             blobs,
+            volume_backups: BackupDispatcher::new(node.clone(), replica.clone(), keys.sealer.clone()),
             consoles,
             http,
             missing_history,

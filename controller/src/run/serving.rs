@@ -35,7 +35,6 @@ use crate::store::Store;
 use crate::store::projection::{Health, Projection};
 use crate::telemetry::server::ServerMonitor;
 use crate::telemetry::{self, Telemetry};
-use crate::volume_backups::BackupDispatcher;
 
 /// Timeout for a graceful stop of consensus.
 const CONSENSUS_STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -100,6 +99,7 @@ impl RunningController {
             client: acme,
         };
         background.spawn("certificate orders", orders.run());
+        background.spawn("backup dispatcher", services.volume_backups.clone().run());
         background.spawn("metrics sweeper", services.http.metrics.clone().sweep_forever());
         let machine =
             ServerMonitor { data_dir: settings.data_dir.clone(), credentials: keys.credentials.clone(), web };
@@ -199,11 +199,7 @@ fn listen(
         service: services.service.clone(),
         fleet: services.fleet.clone(),
         blobs: services.blobs.clone(),
-        volume_backups: BackupDispatcher::new(
-            core.node.clone(),
-            core.replica.clone(),
-            core.keys.sealer.clone(),
-        ),
+        volume_backups: services.volume_backups.clone(),
         consoles: services.consoles.server(),
         history: history::server(core.store.clone()),
         metrics: services.http.metrics.clone(),

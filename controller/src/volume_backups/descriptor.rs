@@ -4,7 +4,7 @@ use rempart_api::storage::BootMode;
 use rempart_api::{Kind, Urn};
 use rempart_model::{
     BackupDetail, BackupDisk, BackupGeneration, BackupRecord, BackupTask, Detail, Object, Spec, State,
-    base_of, inherited_verification, needs_scan, retention, workspace_backups,
+    backups_of, base_of, inherited_verification, needs_scan, retention,
 };
 use rempart_proto::backup::v1 as wire;
 use rempart_vault::key::Identity;
@@ -85,10 +85,8 @@ impl<'a> BackupDescriptor<'a> {
     }
 
     fn disk(&self, disk: &BackupDisk, task: BackupTask) -> Result<wire::Disk, Status> {
-        let shares_volume = |(other, detail): &(&Object, &BackupDetail)| {
-            other.uid != self.backup.uid && detail.contains_volume(disk.volume_uid)
-        };
-        let others: Vec<_> = workspace_backups(self.state, &self.backup.urn).filter(shares_volume).collect();
+        let all = backups_of(self.state, &self.backup.urn, &[disk.volume_uid]);
+        let others: Vec<_> = all.filter(|(other, _)| other.uid != self.backup.uid).collect();
         let stored = others.iter().filter(|(other, detail)| {
             let is_alike = detail.generation.is_some() == self.detail.stored_generation().is_some();
             is_alike

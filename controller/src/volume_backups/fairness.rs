@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 /// The time of each backup's last failure.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct FailureTimes(BTreeMap<Uuid, Instant>);
 
 impl FailureTimes {

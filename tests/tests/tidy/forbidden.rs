@@ -182,6 +182,8 @@ const MAY_SLEEP: Exceptions = &[
         "paces polling, so that it does not take CPU time from the measured processes",
     ),
     ("tests/tests/bench/fleet/plane.rs", "until all hosts are in touch; a while at rest is measured"),
+    ("tests/tests/bench/fleet/region.rs", "measures an idle period, and paces polling"),
+    ("tests/src/fleet/services.rs", "paces samples and retries as an agent does"),
     ("tests/tests/bench/fleet/restart.rs", "paces a client that retries until a server responds"),
     ("tests/tests/bench/fleet/work.rs", "paces polling where no further event may arrive"),
     ("tests/tests/volumes/figures.rs", "paces polling during a measurement"),

@@ -7,7 +7,7 @@
 //! seen or are revoked are ignored.
 
 use rempart_api::compute::PowerState;
-use rempart_api::fleet::{Acceleration, GuestHardware, HostReport};
+use rempart_api::fleet::{Acceleration, GuestHardware, HostReport, HostSpec};
 use rempart_api::{Kind, Urn};
 
 use crate::core::message::Message;
@@ -81,22 +81,21 @@ impl State {
 
     /// Returns whether the installation has hosts, and none of them would give a new guest x86-64-v3.
     pub fn lacks_x86_64_v3(&self) -> bool {
-        // All hosts of a zone with the same acceleration give the same CPU model.
-        let mut groups = std::collections::BTreeMap::new();
-        for host in self.of_kind(Kind::Host) {
-            if let (Spec::Host(spec), Detail::Host(detail)) = (&host.spec, &host.detail)
-                && detail.was_seen()
-                && !detail.is_revoked()
-            {
-                let is_emulated = detail.report.virtualization.acceleration == Acceleration::Emulation;
-                groups.insert((&spec.zone, is_emulated), &detail.report);
+        let lacks_it = |(spec, report): (&HostSpec, &HostReport)| {
+            report.virtualization.acceleration == Acceleration::Emulation
+                || CpuModel::Haswell.is_newer_than(self.newest_hardware(&spec.zone, Some(report)).cpu_model)
+        };
+        self.hardware_classes().next().is_some() && self.hardware_classes().all(lacks_it)
+    }
+
+    /// Returns one host of each class of hosts that offer the same hardware in the same zone.
+    fn hardware_classes(&self) -> impl Iterator<Item = (&HostSpec, &HostReport)> {
+        self.named(self.lookups.hosts_by_hardware.representatives()).filter_map(|host| {
+            match (&host.spec, &host.detail) {
+                (Spec::Host(spec), Detail::Host(detail)) => Some((&**spec, &detail.report)),
+                _ => None,
             }
-        }
-        !groups.is_empty()
-            && groups.into_iter().all(|((zone, is_emulated), report)| {
-                let model = self.newest_hardware(zone, Some(report)).cpu_model;
-                is_emulated || CpuModel::Haswell.is_newer_than(model)
-            })
+        })
     }
 
     /// Returns the hardware for a guest placed now on a host in `zone` with the self-report `report`.
@@ -118,21 +117,11 @@ impl State {
             return base;
         }
         let offers: Vec<HostCapabilities<'_>> = self
-            .of_kind(Kind::Host)
-            .filter_map(|host| {
-                let (Spec::Host(spec), Detail::Host(detail)) = (&host.spec, &host.detail) else {
-                    return None;
-                };
-                let virtualization = &detail.report.virtualization;
-                let counts = spec.zone == zone
-                    && detail.was_seen()
-                    && !detail.is_revoked()
-                    && virtualization.acceleration == acceleration;
-                let newest_cpu = spec.cpu_model.as_deref().and_then(CpuModel::of_name);
-                counts.then_some(HostCapabilities {
-                    hardware: virtualization.guest_hardware.as_deref(),
-                    newest_cpu,
-                })
+            .hardware_classes()
+            .filter(|(spec, other)| spec.zone == zone && other.virtualization.acceleration == acceleration)
+            .map(|(spec, other)| HostCapabilities {
+                hardware: other.virtualization.guest_hardware.as_deref(),
+                newest_cpu: spec.cpu_model.as_deref().and_then(CpuModel::of_name),
             })
             .collect();
         let newest_of = |offers: &[HostCapabilities<'_>]| {

@@ -95,7 +95,7 @@ impl Tx {
     /// Returns whether the end of a drain would start this instance.
     pub(crate) fn is_stopped_by_drain(&self, object: &Object) -> bool {
         let Detail::Instance(instance) = &object.detail else { return false };
-        let mut drains = self.state.of_kind(Kind::Host).filter_map(|host| match &host.detail {
+        let mut drains = self.state.in_flight_of(Kind::Host).filter_map(|host| match &host.detail {
             Detail::Host(host) => host.drain.as_deref(),
             _ => None,
         });

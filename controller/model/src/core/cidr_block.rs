@@ -75,6 +75,13 @@ impl CidrBlock {
         CidrBlock::parse(version, text)
     }
 
+    /// Returns the block of each prefix length that contains `address`.
+    pub(crate) fn all_containing(address: IpAddr) -> impl Iterator<Item = CidrBlock> {
+        let (version, number) = number_of(address);
+        let sizes = (0..=bits(version)).map(move |length| CidrBlock::new(version, 0, length));
+        sizes.map(move |size| CidrBlock { first: number & !size.host_bits(), ..size })
+    }
+
     fn host_bits(&self) -> u128 {
         1u128.checked_shl(bits(self.version) - self.length).map_or(u128::MAX, |size| size - 1)
     }

@@ -6,6 +6,8 @@
 mod catalogue;
 pub(crate) mod claims;
 mod index;
+mod lookups;
+mod multi_index;
 pub(crate) mod permissions;
 pub(crate) mod queries;
 pub(crate) mod restore;
@@ -29,6 +31,7 @@ use super::spec::{Link, LinkStrength};
 use super::version::ClusterVersion;
 use catalogue::Catalogue;
 use claims::Claims;
+use lookups::Lookups;
 use permissions::Permissions;
 use restore::RestoreState;
 use usage::UsageSums;
@@ -156,6 +159,11 @@ pub struct State {
     pub(crate) claims: Claims,
     /// (subnet without its network, network) of every subnet. Resolves references that omit the network.
     pub(crate) subnets: OrdSet<(Urn, String)>,
+    pub(crate) lookups: Lookups,
+    /// See [`State::servers_changed`].
+    pub(crate) servers_changed: u64,
+    /// See [`State::services_changed`].
+    pub(crate) services_changed: u64,
     pub(crate) answers: OrdMap<Uuid, (u64, RecordedAnswer)>,
     pub(crate) answer_order: OrdMap<u64, Uuid>,
 }
@@ -314,6 +322,12 @@ impl State {
     /// Returns the objects that may be in a step: all for which [`super::transition::current_step`] finds one, and a few others.
     pub fn in_flight(&self) -> impl Iterator<Item = &Arc<Object>> {
         self.in_flight.iter().filter_map(|urn| self.objects.get(urn))
+    }
+
+    /// Returns those of [`State::in_flight`] that are of one kind.
+    pub fn in_flight_of(&self, kind: Kind) -> impl Iterator<Item = &Arc<Object>> {
+        let urns = self.in_flight.range(Urn::global(kind, "")..).take_while(move |urn| urn.kind() == kind);
+        urns.filter_map(|urn| self.objects.get(urn))
     }
 
     /// Returns the number of instances that wait for a host.

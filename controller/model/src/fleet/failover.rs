@@ -47,7 +47,7 @@ use crate::core::planted::planted;
 use crate::core::state::State;
 use crate::core::tx::ObjectChange;
 use crate::core::version::ClusterVersion;
-use crate::storage::backups::workspace_backups;
+use crate::storage::backups::backups_of;
 pub use capacity::failover_capacity;
 pub use evacuation::evacuation_order;
 pub(crate) use evacuation::{Evacuation, has_local_data};
@@ -138,7 +138,7 @@ impl State {
         // An unfinished backup counts, because the host may fail before it hears of the verification.
         let has_backup = |volume: &Object| {
             matches!(&volume.detail, Detail::Volume(detail) if detail.backed_up_at().is_some())
-                || workspace_backups(self, &volume.urn).any(|(_, backup)| backup.contains_volume(volume.uid))
+                || backups_of(self, &volume.urn, &[volume.uid]).next().is_some()
         };
         self.volumes_moving_with(instance).iter().any(|volume| volume.pool().is_some() || has_backup(volume))
     }

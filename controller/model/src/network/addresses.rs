@@ -257,27 +257,21 @@ impl Tx {
     }
 
     /// Returns the lowest address of `block` that `tenant` can have.
-    pub(super) fn free_address_in(
-        &self,
-        block: CidrBlock,
-        tenant: &str,
-        infrastructure: &BTreeSet<IpAddr>,
-    ) -> Option<IpAddr> {
+    pub(super) fn free_address_in(&self, block: CidrBlock, tenant: &str) -> Option<IpAddr> {
         let space = ClaimSpace::Public(block.version);
         let next = |from| self.state.claims.next_free(&space, from).filter(|free| *free <= block.last());
         let unclaimed = std::iter::successors(next(block.first), |free| next(free.checked_add(1)?));
-        unclaimed
-            .map(|free| address_of(block.version, free))
-            .find(|address| !infrastructure.contains(address) && !self.state.is_quarantined(*address, tenant))
+        unclaimed.map(|free| address_of(block.version, free)).find(|address| {
+            !self.state.is_infrastructure(*address) && !self.state.is_quarantined(*address, tenant)
+        })
     }
 
     fn free_public_address(&self, new: &PublicIpSpec, tenant: &str) -> Result<IpAddr, Refusal> {
-        let infrastructure = self.state.infrastructure_addresses();
         let mut full = Vec::new();
         for pool in self.state.of_kind(Kind::AddressPool) {
             let Spec::AddressPool(spec) = &pool.spec else { continue };
             for block in pool_blocks(spec).filter(|block| block.version == new.version) {
-                if let Some(address) = self.free_address_in(block, tenant, &infrastructure) {
+                if let Some(address) = self.free_address_in(block, tenant) {
                     return Ok(address);
                 }
                 full.push(message!(

@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use rempart_api::{Kind, Urn};
 
 use super::desired::collection_in;
-use super::routes::routers::is_custom;
 use super::routes::routes_of;
 use crate::core::agents::AgentFeature;
 use crate::core::object::Object;
+use crate::core::spec::is_custom_route;
 use crate::core::state::State;
 
 /// One reason why a network needs a feature. Uses are told apart so that a request may remove them even where it may not add any.
@@ -40,7 +40,7 @@ impl State {
         let mut uses = BTreeSet::new();
         for subnet in self.collection(&collection_in(network, Kind::Subnet)) {
             let routes = self.linked(subnet, Kind::RouteTable).flat_map(routes_of);
-            uses.extend(routes.filter(|route| is_custom(route)).map(|route| FeatureUse::Route {
+            uses.extend(routes.filter(|route| is_custom_route(route)).map(|route| FeatureUse::Route {
                 subnet: &subnet.urn,
                 destination: &route.destination_cidr_block,
                 target: &route.target_ref.resource,

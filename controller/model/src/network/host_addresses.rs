@@ -3,7 +3,6 @@
 //! Invariants: no tenant is allocated a host's own address or a reserved address of a provider network. A released public address
 //! goes to another tenant only after its host has withdrawn it or has been removed.
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use rempart_api::{Kind, Urn};
@@ -11,7 +10,7 @@ use rempart_api::{Kind, Urn};
 use crate::core::answer::{Answer, Outcome};
 use crate::core::cidr_block::number_of;
 use crate::core::command::HostAddressesCommand;
-use crate::core::object::{Detail, HostAddresses, HostDetail};
+use crate::core::object::{Detail, HostAddresses};
 use crate::core::state::State;
 use crate::core::state::claims::ClaimSpace;
 use crate::core::tx::Tx;
@@ -72,38 +71,17 @@ impl State {
         self.claims.holder(&ClaimSpace::Public(version), number, number)
     }
 
-    /// Returns the addresses of all hosts and provider networks.
-    pub(crate) fn infrastructure_addresses(&self) -> BTreeSet<IpAddr> {
-        self.hosts_with_addresses().flat_map(infrastructure_addresses).collect()
-    }
-
-    /// Returns whether `address` is among [`State::infrastructure_addresses`].
+    /// Returns whether a host or a provider network uses `address`.
     pub(crate) fn is_infrastructure(&self, address: IpAddr) -> bool {
-        self.hosts_with_addresses().flat_map(infrastructure_addresses).any(|used| used == address)
+        self.core.version >= ClusterVersion::WITH_HOST_ADDRESSES
+            && self.lookups.hosts_by_own_address.contains(address)
     }
 
     /// Returns whether a host still answers for `address` on behalf of a tenant other than `tenant`.
     pub(super) fn is_quarantined(&self, address: IpAddr, tenant: &str) -> bool {
-        let mut holders = self.hosts_with_addresses().filter_map(|host| host.addresses.public.get(&address));
+        let hosts = self.lookups.hosts_by_public_address.get(address);
+        let mut holders =
+            hosts.filter_map(|host| self.host_detail(host.name())?.addresses.public.get(&address));
         holders.any(|holder| holder != tenant)
     }
-
-    fn hosts_with_addresses(&self) -> impl Iterator<Item = &HostDetail> {
-        let enabled = self.core.version >= ClusterVersion::WITH_HOST_ADDRESSES;
-        self.of_kind(Kind::Host).take_while(move |_| enabled).filter_map(|host| match &host.detail {
-            Detail::Host(host) => Some(&**host),
-            _ => None,
-        })
-    }
-}
-
-fn infrastructure_addresses(host: &HostDetail) -> impl Iterator<Item = IpAddr> {
-    let tunnel = host.report.network.as_ref().map(|network| network.tunnel_address);
-    host.addresses
-        .own
-        .iter()
-        .chain(&host.addresses.reserved)
-        .chain(&host.uplink.addresses)
-        .copied()
-        .chain(tunnel)
 }

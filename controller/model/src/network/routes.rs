@@ -146,9 +146,7 @@ pub(crate) type PublicNics = BTreeSet<(Urn, IpAddr)>;
 
 impl State {
     pub(super) fn tables_with_custom_routes(&self, network: &Urn) -> impl Iterator<Item = &Object> + use<'_> {
-        self.collection(&collection_in(network, Kind::RouteTable))
-            .map(|table| &**table)
-            .filter(|table| has_custom_routes(table))
+        self.named(self.lookups.custom_tables_by_network.get(network.clone()))
     }
 
     /// Returns the NICs whose public addresses the routes of a network open to every external client.
@@ -233,26 +231,28 @@ impl Tx {
         else {
             return Ok(());
         };
+        let old = state.get(&object.urn).map(|old| &**old);
+        let size = |table: &Object| if has_custom_routes(table) { routes_of(table).len() } else { 0 };
+        if object.urn.kind() == Kind::RouteTable && size(object) <= old.map_or(0, size) {
+            return Ok(());
+        }
+        let is_other = |part: &&Object| part.urn != object.urn;
         let count = |version: Option<&Object>| -> usize {
-            let parts = |kind: Kind| {
-                let others = state
-                    .collection(&collection_in(&network, kind))
-                    .map(|part| &**part)
-                    .filter(|part| part.urn != object.urn);
-                others.chain(version.filter(|own| own.urn.kind() == kind))
-            };
-            let sizes: BTreeMap<&Urn, usize> = parts(Kind::RouteTable)
-                .filter(|table| has_custom_routes(table))
-                .map(|table| (&table.urn, routes_of(table).len()))
-                .collect();
-            let subnets = parts(Kind::Subnet).take_while(|_| !sizes.is_empty());
+            let tables = state.tables_with_custom_routes(&network).filter(is_other);
+            let tables = tables.chain(version.filter(|own| has_custom_routes(own)));
+            let sizes: BTreeMap<&Urn, usize> =
+                tables.map(|table| (&table.urn, routes_of(table).len())).collect();
+            let subnets = state.collection(&collection_in(&network, Kind::Subnet)).map(|subnet| &**subnet);
             subnets
+                .filter(is_other)
+                .chain(version.filter(|own| own.urn.kind() == Kind::Subnet))
+                .take_while(|_| !sizes.is_empty())
                 .flat_map(|subnet| state.targets(subnet, Kind::RouteTable))
                 .filter_map(|table| sizes.get(&table).copied())
                 .sum()
         };
         let after = count(Some(object));
-        if after <= MAX_SUBNET_ROUTES || after <= count(state.get(&object.urn).map(|old| &**old)) {
+        if after <= MAX_SUBNET_ROUTES || after <= count(old) {
             return Ok(());
         }
         Err(Refusal::conflict(message!(

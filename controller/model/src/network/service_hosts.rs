@@ -20,15 +20,6 @@ const SETTLING_MS: i64 = 60_000;
 pub(super) const SERVICE_KINDS: [Kind; 2] = [Kind::LoadBalancer, Kind::NatGateway];
 
 impl Object {
-    /// Returns the hosts of a network service, the holder first; empty for any other object.
-    pub(crate) fn service_hosts(&self) -> &[String] {
-        match &self.detail {
-            Detail::LoadBalancer(detail) => &detail.hosts,
-            Detail::NatGateway(detail) => std::slice::from_ref(&detail.host),
-            _ => &[],
-        }
-    }
-
     /// Returns the network of a service that has a host.
     pub(super) fn service_network(&self) -> Option<&Urn> {
         match &self.detail {
@@ -45,22 +36,19 @@ impl Object {
 }
 
 impl State {
-    fn network_services(&self) -> impl Iterator<Item = &Object> {
-        SERVICE_KINDS.into_iter().flat_map(|kind| self.of_kind(kind)).map(|service| &**service)
+    fn services_on(&self, host: &str) -> impl Iterator<Item = &Object> {
+        self.named(self.lookups.services_by_host.get(host.into()))
     }
 
     /// Returns the services whose holder is `host`.
     pub(crate) fn services_held_by<'a>(&'a self, host: &'a str) -> impl Iterator<Item = &'a Object> {
-        self.network_services()
+        self.services_on(host)
             .filter(move |service| service.service_hosts().first().is_some_and(|holder| holder == host))
     }
 
-    /// Returns the networks in which `host` has a service. Linear in the number of services.
+    /// Returns the networks in which `host` has a service.
     pub(crate) fn networks_of_services<'a>(&'a self, host: &'a str) -> impl Iterator<Item = Urn> + 'a {
-        self.network_services()
-            .filter(move |service| service.is_served_by(host))
-            .filter_map(Object::service_network)
-            .cloned()
+        self.services_on(host).filter_map(Object::service_network).cloned()
     }
 
     /// Returns whether a host that is not being drained has a service, or is about to get it.
@@ -69,21 +57,11 @@ impl State {
     }
 
     /// Returns whether a host, reachable or not, is equipped for a service with these public addresses.
-    pub(super) fn can_serve(
-        &self,
-        host: &str,
-        addresses: impl IntoIterator<Item = IpAddr>,
-        has_routed_blocks: bool,
-    ) -> bool {
-        let serves = |address: IpAddr| match has_routed_blocks {
-            true => self.serves_address(host, address),
-            // The same answer, without a search of all hosts.
-            false => self.has_provider_interface(host),
-        };
+    pub(super) fn can_serve(&self, host: &str, addresses: impl IntoIterator<Item = IpAddr>) -> bool {
         self.host_detail(host)
             .is_some_and(|host| !host.is_revoked() && host.supports(AgentFeature::NetworkSurvey))
             && self.has_networking(host)
-            && addresses.into_iter().all(serves)
+            && addresses.into_iter().all(|address| self.serves_address(host, address))
     }
 
     /// Returns the hosts that accept a new service. `follows_outage` says whether it leaves an unreachable host.

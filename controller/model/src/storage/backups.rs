@@ -11,6 +11,8 @@ mod target_reports;
 pub(crate) mod targets;
 mod tracking;
 
+use std::collections::BTreeSet;
+
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
@@ -77,15 +79,19 @@ pub fn backups_to_reverify(state: &State) -> Vec<Uuid> {
     state.of_kind(Kind::Backup).filter(|backup| is_due(&backup.detail)).map(|backup| backup.uid).collect()
 }
 
-/// Returns all backups in the workspace of `urn`.
-pub fn workspace_backups<'a>(
+/// Returns the backups in the workspace of `urn` that contain any of `volumes`, in the order of their names.
+pub fn backups_of<'a>(
     state: &'a State,
     urn: &Urn,
+    volumes: &[Uuid],
 ) -> impl Iterator<Item = (&'a Object, &'a BackupDetail)> + use<'a> {
-    state.collection(&urn.sibling(Kind::Backup, "")).filter_map(|backup| match &backup.detail {
-        Detail::Backup(detail) => Some((&**backup, &**detail)),
-        _ => None,
-    })
+    let all = volumes.iter().flat_map(|volume| state.lookups.backups_by_volume.get(*volume));
+    let own = all.filter(|backup| (backup.tenant(), backup.workspace()) == (urn.tenant(), urn.workspace()));
+    state.named(BTreeSet::from_iter(own).into_iter()).filter_map(with_detail)
+}
+
+fn with_detail(backup: &Object) -> Option<(&Object, &BackupDetail)> {
+    if let Detail::Backup(detail) = &backup.detail { Some((backup, detail)) } else { None }
 }
 
 #[cfg(test)]

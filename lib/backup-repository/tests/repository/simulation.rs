@@ -10,9 +10,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::Rng as _;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 use rempart_api::Kind;
-use rempart_model::{
-    BackupEvent, BackupTask, StoredGeneration, backup_task, base_of, retention, workspace_backups,
-};
+use rempart_model::{BackupEvent, BackupTask, StoredGeneration, backup_task, backups_of, base_of, retention};
 
 use super::control_plane::{ControlPlane, urn};
 use super::faulty::{Faults, FaultyS3};
@@ -86,34 +84,32 @@ impl Simulation {
     /// Returns the tasks that a leader would hand out now.
     fn open_tasks(&self) -> Vec<Task> {
         let state = &self.plane.state;
-        let tasks =
-            workspace_backups(state, &urn(Kind::Backup, "")).filter_map(
-                |(object, backup)| match backup_task(state, object)?.0 {
-                    BackupTask::Check => None,
-                    BackupTask::Store => {
-                        let base =
-                            base_of(state, &backup.first).and_then(|base| base.generation).map(in_repository);
-                        let deleted =
-                            self.last_deleted.filter(|_| self.bug == Some(Bug::ReusesDeletedChunks));
-                        Some(Task::Store(backup.generation?, deleted.or(base)))
-                    }
-                    BackupTask::Remove => {
-                        let classes = retention(state, &object.urn, backup, VOLUME);
-                        let [live, protected, doomed] = [classes.live, classes.protected, classes.garbage]
-                            .map(|all| all.into_iter().map(in_repository).collect());
-                        let mut retention =
-                            Retention { live, protected, doomed, horizon_unix_ms: classes.horizon.unix_ms() };
-                        match self.bug {
-                            Some(Bug::TrustsListings) => retention.live.clear(),
-                            Some(Bug::IgnoresWriters) => {
-                                (retention.protected, retention.horizon_unix_ms) = (vec![], i64::MAX)
-                            }
-                            _ => {}
+        let tasks = backups_of(state, &urn(Kind::Backup, ""), &[VOLUME]).filter_map(|(object, backup)| {
+            match backup_task(state, object)?.0 {
+                BackupTask::Check => None,
+                BackupTask::Store => {
+                    let base =
+                        base_of(state, &backup.first).and_then(|base| base.generation).map(in_repository);
+                    let deleted = self.last_deleted.filter(|_| self.bug == Some(Bug::ReusesDeletedChunks));
+                    Some(Task::Store(backup.generation?, deleted.or(base)))
+                }
+                BackupTask::Remove => {
+                    let classes = retention(state, &object.urn, backup, VOLUME);
+                    let [live, protected, doomed] = [classes.live, classes.protected, classes.garbage]
+                        .map(|all| all.into_iter().map(in_repository).collect());
+                    let mut retention =
+                        Retention { live, protected, doomed, horizon_unix_ms: classes.horizon.unix_ms() };
+                    match self.bug {
+                        Some(Bug::TrustsListings) => retention.live.clear(),
+                        Some(Bug::IgnoresWriters) => {
+                            (retention.protected, retention.horizon_unix_ms) = (vec![], i64::MAX)
                         }
-                        Some(Task::Remove(object.uid, retention))
+                        _ => {}
                     }
-                },
-            );
+                    Some(Task::Remove(object.uid, retention))
+                }
+            }
+        });
         tasks.collect()
     }
 
@@ -141,7 +137,7 @@ impl Simulation {
     }
 
     async fn step(&mut self) {
-        let backups = workspace_backups(&self.plane.state, &urn(Kind::Backup, ""));
+        let backups = backups_of(&self.plane.state, &urn(Kind::Backup, ""), &[VOLUME]);
         let backups = backups.filter(|(object, _)| !object.is_deleting());
         let backups: Vec<_> =
             backups.map(|(object, backup)| (object.urn.clone(), backup.generation)).collect();
@@ -183,7 +179,7 @@ impl Simulation {
     }
 
     fn stored(&self) -> Vec<Generation> {
-        let backups = workspace_backups(&self.plane.state, &urn(Kind::Backup, ""));
+        let backups = backups_of(&self.plane.state, &urn(Kind::Backup, ""), &[VOLUME]);
         let live = backups.filter(|(object, _)| !object.is_deleting());
         live.filter_map(|(_, backup)| backup.stored_generation().map(in_repository)).collect()
     }

@@ -117,3 +117,18 @@ fn hardware_selection_requires_its_cluster_version() {
     assert!(world.instance_action(&VM(), InstanceAction::UpgradeHardware).is_err());
     assert_eq!(assigned_hardware(&world), "pc-q35-7.2 Westmere ");
 }
+
+#[test]
+fn baseline_reads_one_host_of_each_class() {
+    let mut world = world();
+    for number in 0..20 {
+        world.join(&format!("h{number}"), "a", if number == 7 { host_report() } else { new_host() });
+    }
+    let baseline = |world: &World| {
+        let machine = world.state.newest_hardware("a", Some(&new_host())).machine;
+        (machine.name(), world.state.lookups.hosts_by_hardware.representatives().count())
+    };
+    assert_eq!(baseline(&world), ("pc-q35-7.2", 2));
+    world.join("h7", "a", new_host());
+    assert_eq!(baseline(&world), ("pc-q35-10.0", 1));
+}

@@ -205,6 +205,11 @@ impl BackupDetail {
         self.others.iter().find(|disk| Some(disk.volume_uid) == volume).unwrap_or(&self.first)
     }
 
+    /// Returns the uids of its volumes.
+    pub fn volume_uids(&self) -> Vec<Uuid> {
+        self.disks().map(|disk| disk.volume_uid).collect()
+    }
+
     /// Returns whether the backup contains `volume`.
     pub fn contains_volume(&self, volume: Uuid) -> bool {
         self.disks().any(|disk| disk.volume_uid == volume)

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use rempart_api::{Timestamp, Urn};
 use serde::{Deserialize, Serialize};
 
+use super::{Detail, Object};
+
 /// Internal state of a NAT gateway that has a host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NatGatewayDetail {
@@ -117,4 +119,15 @@ pub struct OrderFailure {
     /// The time before which the authority's limits allow no order for the same domains.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub not_before: Option<Timestamp>,
+}
+
+impl Object {
+    /// Returns the hosts of a network service, the holder first; empty for any other object.
+    pub(crate) fn service_hosts(&self) -> &[String] {
+        match &self.detail {
+            Detail::LoadBalancer(detail) => &detail.hosts,
+            Detail::NatGateway(detail) => std::slice::from_ref(&detail.host),
+            _ => &[],
+        }
+    }
 }

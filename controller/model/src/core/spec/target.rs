@@ -5,6 +5,7 @@
 
 use std::net::IpAddr;
 
+use rempart_api::network::Route;
 use rempart_api::{Kind, Reference};
 
 use crate::core::cidr_block::{CidrBlock, parse_address};
@@ -52,4 +53,9 @@ impl ReferenceTarget {
             ReferenceTarget::Address(_) | ReferenceTarget::Block(_) => None,
         }
     }
+}
+
+/// Returns whether a route leads to anything but an internet gateway.
+pub(crate) fn is_custom_route(route: &Route) -> bool {
+    route.target_ref.resource.rsplit('/').nth(1) != Some(Kind::InternetGateway.info().collection)
 }

@@ -38,6 +38,7 @@ impl State {
             }
         }
         self.index_by_kind(old, new);
+        self.index_lookups(urn.kind(), [old, new.map(|new| &**new)]);
         self.index_ownership(old, new.map(|new| &**new));
         if urn.kind() == Kind::Host {
             self.index_capacity(old, new.map(|new| &**new));

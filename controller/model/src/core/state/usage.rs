@@ -197,7 +197,7 @@ impl State {
 
     /// Returns the tenants whose suspension or deletion still has work left.
     pub fn winding_down(&self) -> impl Iterator<Item = &str> {
-        self.of_kind(Kind::Tenant).filter_map(|tenant| {
+        self.in_flight_of(Kind::Tenant).filter_map(|tenant| {
             let Spec::Tenant(spec) = &tenant.spec else { return None };
             if !tenant.is_deleting() && !spec.suspended {
                 return None;

@@ -9,7 +9,7 @@ use crate::core::object::{Detail, Object, RestoredFrom};
 use crate::core::state::State;
 use crate::fleet::migration::obstacle::MoveObstacle;
 use crate::fleet::migration::{MigrationPlan, subjects};
-use crate::storage::backups::workspace_backups;
+use crate::storage::backups::backups_of;
 
 /// An instance with its volumes, or an unattached volume, that is to leave its fenced host.
 pub(crate) struct Evacuation<'a> {
@@ -132,9 +132,8 @@ impl State {
 
     /// Returns the newest verified backup of a volume, and its point in time.
     pub(crate) fn newest_backup(&self, volume: &Object) -> Option<(RestoredFrom, Timestamp)> {
-        let usable = workspace_backups(self, &volume.urn).filter(|(object, backup)| {
-            backup.contains_volume(volume.uid) && backup.is_verified() && !object.is_deleting()
-        });
+        let usable = backups_of(self, &volume.urn, &[volume.uid])
+            .filter(|(object, backup)| backup.is_verified() && !object.is_deleting());
         let (object, backup) = usable.max_by_key(|(object, backup)| (backup.taken_at, object.created_at))?;
         let size_gb = backup.disk(Some(volume.uid)).size_gb;
         let disk = Some(volume.uid).filter(|uid| *uid != backup.first.volume_uid);

@@ -96,7 +96,9 @@ pub fn due_migrations(state: &State, now: Timestamp) -> Vec<DueMigration> {
     }
     // This comes before the drains, which would move the same volume to a host that its instance may not fit on.
     let mut due = Vec::from_iter(next_of_new_instances(state, now));
-    for object in state.in_flight() {
+    let mut kinds = [Kind::Host, Kind::Instance, Kind::Migration];
+    kinds.sort_unstable();
+    for object in kinds.into_iter().flat_map(|kind| state.in_flight_of(kind)) {
         if state.migration_step(object).is_some() || state.awaited_size_that_fits(object).is_some() {
             due.push(DueMigration::Advance(object.uid));
         } else if let Some((spec, cause)) = awaited_change(object)

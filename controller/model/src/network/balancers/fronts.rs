@@ -40,18 +40,13 @@ impl State {
     pub fn front_changes(&self, now: Timestamp) -> Vec<NetworkCommand> {
         let balancers = Vec::from_iter(self.of_kind(Kind::LoadBalancer).filter_map(|one| self.balancer(one)));
         let mut load: BTreeMap<String, usize> = BTreeMap::new();
-        let mut has_routed_blocks = None;
         balancers
             .iter()
             .flat_map(|balancer| balancer.object.service_hosts())
             .for_each(|host| *load.entry(host.clone()).or_default() += 1);
         let mut changes = Vec::new();
         for balancer in balancers {
-            let has_routed_blocks = *has_routed_blocks.get_or_insert_with(|| self.has_routed_blocks());
-            let (old, new) = (
-                balancer.object.service_hosts(),
-                self.choose_fronts(&balancer, &load, has_routed_blocks, now),
-            );
+            let (old, new) = (balancer.object.service_hosts(), self.choose_fronts(&balancer, &load, now));
             if old != new {
                 new.iter()
                     .filter(|host| !old.contains(host))
@@ -66,16 +61,10 @@ impl State {
         &self,
         balancer: &Balancer<'_>,
         load: &BTreeMap<String, usize>,
-        has_routed_blocks: bool,
         now: Timestamp,
     ) -> Vec<String> {
-        let is_able = |host: &str| {
-            self.can_serve(
-                host,
-                balancer.public_addresses.iter().map(|(public, _)| *public),
-                has_routed_blocks,
-            )
-        };
+        let is_able =
+            |host: &str| self.can_serve(host, balancer.public_addresses.iter().map(|(public, _)| *public));
         if !balancer.needs_front() {
             return Vec::new();
         }
@@ -157,8 +146,7 @@ impl State {
     /// Returns whether a host that is not being drained has the front of a balancer, or is about to get it.
     pub(in crate::network) fn can_hand_over_balancer(&self, object: &Object) -> bool {
         self.balancer(object).is_some_and(|balancer| {
-            let hosts =
-                self.choose_fronts(&balancer, &BTreeMap::new(), self.has_routed_blocks(), self.core.clock);
+            let hosts = self.choose_fronts(&balancer, &BTreeMap::new(), self.core.clock);
             hosts
                 .iter()
                 .any(|host| matches!(self.fitness(&balancer, host), Fitness::Good | Fitness::Starting))

@@ -22,14 +22,13 @@ impl State {
     pub fn nat_gateway_changes(&self, now: Timestamp) -> Vec<NetworkCommand> {
         let gateways: Vec<NatGateway<'_>> =
             self.of_kind(Kind::NatGateway).filter_map(|object| self.nat_gateway(object)).collect();
-        let has_routed_blocks = !gateways.is_empty() && self.has_routed_blocks();
         let (mut load, mut changes) = (HostLoad::new(), Vec::new());
         gateways
             .iter()
             .filter_map(|gateway| gateway.host)
             .for_each(|host| *load.entry(host).or_default() += 1);
         for gateway in &gateways {
-            let host = self.choose_gateway_host(gateway, &load, has_routed_blocks, now);
+            let host = self.choose_gateway_host(gateway, &load, now);
             if host != gateway.host {
                 host.into_iter().for_each(|host| *load.entry(host).or_default() += 1);
                 changes.push(NetworkCommand::NatHost(gateway.object.uid, host.map(str::to_owned)));
@@ -42,10 +41,9 @@ impl State {
         &'a self,
         gateway: &NatGateway<'a>,
         load: &HostLoad<'a>,
-        has_routed_blocks: bool,
         now: Timestamp,
     ) -> Option<&'a str> {
-        let is_able = |host: &str| self.can_serve(host, [gateway.public_address], has_routed_blocks);
+        let is_able = |host: &str| self.can_serve(host, [gateway.public_address]);
         let current = gateway.host.filter(|host| is_able(host));
         let detail = current.and_then(|host| self.host_detail(host));
         if detail.is_some_and(|host| host.reachable && host.drain.is_none()) {
@@ -63,12 +61,7 @@ impl State {
     /// Returns whether a gateway is about to get its first host, or another one.
     pub(crate) fn can_hand_over_gateway(&self, object: &Object) -> bool {
         self.nat_gateway(object).is_some_and(|gateway| {
-            let next = self.choose_gateway_host(
-                &gateway,
-                &HostLoad::new(),
-                self.has_routed_blocks(),
-                self.core.clock,
-            );
+            let next = self.choose_gateway_host(&gateway, &HostLoad::new(), self.core.clock);
             next.is_some() && next != gateway.host
         })
     }

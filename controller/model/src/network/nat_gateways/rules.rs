@@ -46,11 +46,10 @@ impl SpecRules for NatGatewaySpec {
     fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {
         let urn = |gateway: &Arc<Object>| gateway.urn.clone();
         match change.urn.kind() {
-            Kind::Host => state
-                .of_kind(Kind::NatGateway)
-                .filter(|gateway| gateway.is_served_by(change.urn.name()))
-                .map(urn)
-                .collect(),
+            Kind::Host => {
+                let services = state.services_held_by(change.urn.name()).map(|service| &service.urn);
+                services.filter(|service| service.kind() == Kind::NatGateway).cloned().collect()
+            }
             Kind::SecurityGroup | Kind::SecurityGroupRule => {
                 state.of_tenant(Kind::NatGateway, change.urn.tenant()).map(urn).collect()
             }

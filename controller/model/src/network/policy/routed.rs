@@ -26,12 +26,14 @@ impl HostUplink {
 
 impl State {
     pub(crate) fn has_routed_blocks(&self) -> bool {
-        self.hosts().any(|(_, host)| !host.uplink.routed_blocks.is_empty())
+        !self.lookups.hosts_by_routed_block.is_empty()
     }
 
-    /// Returns whether `address` is in a routed block of any host. Linear in the number of hosts.
+    /// Returns whether `address` is in a routed block of any host.
     pub(crate) fn is_routed(&self, address: IpAddr) -> bool {
-        self.hosts().any(|(_, host)| host.uplink.routes(address))
+        self.has_routed_blocks()
+            && CidrBlock::all_containing(address)
+                .any(|block| self.lookups.hosts_by_routed_block.contains(Some(block)))
     }
 
     pub(crate) fn is_routed_to(&self, host: &str, address: IpAddr) -> bool {

@@ -32,14 +32,14 @@ impl Tx {
 
     /// Returns an address of an address pool that works on one of `hosts`, which are tried in order.
     fn free_address_on(&self, hosts: &[&str], version: IpVersion, tenant: &str) -> Option<IpAddr> {
-        let (state, infrastructure) = (&self.state, self.state.infrastructure_addresses());
+        let state = &self.state;
         let pools = state
             .of_kind(Kind::AddressPool)
             .filter_map(|pool| if let Spec::AddressPool(spec) = &pool.spec { Some(spec) } else { None });
         let pools: Vec<CidrBlock> =
             pools.flat_map(|pool| pool_blocks(pool)).filter(|block| block.version == version).collect();
         let routed: Vec<CidrBlock> = state.hosts().flat_map(|(_, host)| host.uplink.blocks()).collect();
-        let free = |block: CidrBlock| self.free_address_in(block, tenant, &infrastructure);
+        let free = |block: CidrBlock| self.free_address_in(block, tenant);
         let shared = pools
             .iter()
             .copied()

@@ -15,9 +15,9 @@ use rempart_api::backup::{BackedUpInstance, BackupSpec, RESTORED_FROM, ScheduleS
 use rempart_api::storage::BlockStorageSpec;
 use rempart_api::{Kind, Phase, Urn, check_name, check_short_name};
 
+use super::backups_of;
 use super::lineage::inherited_verification;
 use super::tracking::may_track_changes;
-use super::workspace_backups;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::capacity::requirements;
 use crate::core::command::{BackupCommand, BackupEvent, TakenSnapshot};
@@ -233,10 +233,11 @@ impl Tx {
     /// Charges a removed backup's bytes to the next backup, which may still share its data, up to the size of that backup's volumes.
     fn transfer_stored_bytes(&mut self, removed: &Object) {
         let Detail::Backup(old) = &removed.detail else { return };
-        let later = workspace_backups(&self.state, &removed.urn).filter(|(_, other)| {
-            let shares = other.target_urn() == old.target_urn()
-                && old.disks().any(|disk| other.contains_volume(disk.volume_uid));
-            shares && other.is_stored() && !other.removed && other.taken_at >= old.taken_at
+        let later = backups_of(&self.state, &removed.urn, &old.volume_uids()).filter(|(_, other)| {
+            other.target_urn() == old.target_urn()
+                && other.is_stored()
+                && !other.removed
+                && other.taken_at >= old.taken_at
         });
         let Some((successor, _)) = later.min_by_key(|(_, other)| other.taken_at) else { return };
         let mut successor = successor.clone();
@@ -252,9 +253,8 @@ impl Tx {
         let Detail::Backup(changed) = &backup.detail else { return };
         for uid in changed.disks().map(|disk| disk.volume_uid) {
             let Some(mut volume) = self.state.by_uid(uid).map(|volume| (**volume).clone()) else { continue };
-            let verified = workspace_backups(&self.state, &backup.urn).filter(|(other, detail)| {
-                detail.contains_volume(uid) && detail.is_verified() && !other.is_deleting()
-            });
+            let verified = backups_of(&self.state, &backup.urn, &[uid])
+                .filter(|(other, detail)| detail.is_verified() && !other.is_deleting());
             let newest = verified.filter_map(|(_, detail)| detail.taken_at).max();
             if let Detail::Volume(detail) = &mut volume.detail
                 && newest != detail.backed_up_at()
@@ -277,8 +277,12 @@ impl Tx {
             backup.is_deleting()
                 && matches!(&backup.detail, Detail::Backup(detail) if detail.target_urn() == *target)
         };
-        let waiting: Vec<_> =
-            self.state.in_flight().filter(is_waiting).map(|backup| (**backup).clone()).collect();
+        let waiting: Vec<_> = self
+            .state
+            .in_flight_of(Kind::Backup)
+            .filter(is_waiting)
+            .map(|backup| (**backup).clone())
+            .collect();
         for mut object in waiting {
             if let Detail::Backup(detail) = &mut object.detail {
                 detail.removed = true;

@@ -133,7 +133,7 @@ pub(crate) fn explain_schedule(state: &State, object: &Object, spec: &ScheduleSp
 }
 
 fn explain_grace_period(state: &State, schedule: &Object) -> Option<Explanation> {
-    // The outlook scans the workspace's backups, and most schedules were never shortened.
+    // The outlook reads all of the schedule's backups, and most schedules were never shortened.
     let Detail::BackupSchedule(_) = schedule.detail else { return None };
     let outlook = Outlook::of(state, schedule);
     let day: String = outlook.grace_end?.to_string().chars().take(10).collect();

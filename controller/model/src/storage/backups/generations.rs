@@ -1,6 +1,6 @@
 //! Generations of backups: started when the snapshot exists, restarted when their base is deleted, and accepted only while current.
 
-use super::{choose_base, workspace_backups};
+use super::{backups_of, choose_base};
 use crate::core::command::backups::StoredGeneration;
 use crate::core::object::{BackupDetail, BackupGeneration, Detail, Object};
 use crate::core::tx::Tx;
@@ -24,13 +24,13 @@ impl Tx {
 
     /// Restarts the unfinished backups that reuse chunks of `deleted`, because those chunks are about to be collected.
     pub(crate) fn rebase_dependants(&mut self, deleted: &Object) {
-        if !matches!(deleted.detail, Detail::Backup(_)) {
-            return;
-        }
-        let dependants = workspace_backups(&self.state, &deleted.urn).filter(|(object, other)| {
-            let is_being_stored = other.generation.is_some() && !other.is_stored() && !object.is_deleting();
-            is_being_stored && other.disks().any(|disk| disk.base == Some(deleted.uid))
-        });
+        let Detail::Backup(base) = &deleted.detail else { return };
+        let dependants =
+            backups_of(&self.state, &deleted.urn, &base.volume_uids()).filter(|(object, other)| {
+                let is_being_stored =
+                    other.generation.is_some() && !other.is_stored() && !object.is_deleting();
+                is_being_stored && other.disks().any(|disk| disk.base == Some(deleted.uid))
+            });
         let dependants: Vec<_> = dependants.map(|(object, _)| object.clone()).collect();
         for mut dependant in dependants {
             self.start_generation(&mut dependant);

@@ -6,7 +6,7 @@
 use rempart_api::{Timestamp, Urn};
 use uuid::Uuid;
 
-use super::workspace_backups;
+use super::backups_of;
 use crate::core::object::{BackupDetail, BackupDisk, BackupGeneration, Detail};
 use crate::core::state::State;
 
@@ -26,7 +26,7 @@ pub struct GenerationRetention {
 /// Classifies the generations of `volume` for a collection in the target of the backup `urn`.
 pub fn retention(state: &State, urn: &Urn, backup: &BackupDetail, volume: Uuid) -> GenerationRetention {
     let (mut live, mut protected, mut doomed) = (Vec::new(), Vec::new(), Vec::new());
-    for (object, other) in workspace_backups(state, urn).filter(|(_, other)| other.contains_volume(volume)) {
+    for (object, other) in backups_of(state, urn, &[volume]) {
         doomed.extend(&other.abandoned);
         // Two targets may name one place, so those of other targets are protected too.
         let is_live = other.is_stored()
@@ -47,9 +47,8 @@ pub fn retention(state: &State, urn: &Urn, backup: &BackupDetail, volume: Uuid) 
 pub(crate) fn choose_base(state: &State, urn: &Urn, target: &Urn, volume: Uuid) -> Option<Uuid> {
     // The cluster may have deleted an older one before it was restored, and those deletes may still be in flight.
     let restored_at = state.core().restored.as_ref().map(|restored| restored.restored_at);
-    let usable = workspace_backups(state, urn).filter(|(object, other)| {
+    let usable = backups_of(state, urn, &[volume]).filter(|(object, other)| {
         !object.is_deleting()
-            && other.contains_volume(volume)
             && !other.broken
             && other.stored_generation().is_some_and(|generation| Some(generation.started_at) >= restored_at)
             && other.target_urn() == *target

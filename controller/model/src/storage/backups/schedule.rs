@@ -80,10 +80,9 @@ pub fn scheduled(state: &State, now: Timestamp) -> Vec<ScheduledAction> {
     for of_workspace in schedules.chunk_by(|one, other| {
         (one.urn.tenant(), one.urn.workspace()) == (other.urn.tenant(), other.urn.workspace())
     }) {
-        let index = SeriesIndex::new(state, &of_workspace[0].urn);
         let mut names = BackupNames::default();
         for schedule in of_workspace {
-            evaluate(state, schedule, &index, &mut names, now, &mut actions);
+            evaluate(state, schedule, &mut names, now, &mut actions);
         }
     }
     actions
@@ -93,13 +92,12 @@ pub fn scheduled(state: &State, now: Timestamp) -> Vec<ScheduledAction> {
 fn evaluate(
     state: &State,
     schedule: &Object,
-    index: &SeriesIndex<'_>,
     names: &mut BackupNames,
     now: Timestamp,
     actions: &mut Vec<ScheduledAction>,
 ) {
     let Spec::BackupSchedule(spec) = &schedule.spec else { return };
-    let zone = LocalZone::of(spec);
+    let (index, zone) = (SeriesIndex::new(state, schedule), LocalZone::of(spec));
     let cadence = Cadence::new(spec, &zone, schedule.created_at);
     for source in volumes(state, schedule, spec).chain(instances(state, schedule, spec)) {
         let series = index.series(schedule, source);

@@ -4,8 +4,8 @@ use rempart_api::backup::BackupSpec;
 use rempart_api::{Kind, Phase, Reference, Status, Urn};
 use uuid::Uuid;
 
+use super::backups_of;
 use super::targets::{backup_collection, is_forgotten, workspace};
-use super::workspace_backups;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::BackupEvent;
 use crate::core::command::backups::{BackupRecord, FoundBackup, ProbedTarget};
@@ -132,7 +132,7 @@ impl Tx {
             (Spec::BlockStorage(spec), Detail::Volume(detail)) => Some(BackupDisk::of(volume, spec, detail)),
             _ => None,
         });
-        let mut disks = workspace_backups(&self.state, collection).flat_map(|(_, backup)| backup.disks());
+        let mut disks = backups_of(&self.state, collection, &[uid]).flat_map(|(_, backup)| backup.disks());
         let disk = of_volume.or_else(|| disks.find(|disk| disk.volume_uid == uid).cloned())?;
         let spec = BackupSpec {
             block_storage_ref: Some(Reference::to_urn(&disk.volume)),

@@ -3,21 +3,17 @@
 use rempart_api::{Kind, Phase, Timestamp, Urn};
 use uuid::Uuid;
 
-use super::workspace_backups;
+use super::with_detail;
 use crate::core::command::backups::FoundBackup;
 use crate::core::object::{BackupDetail, Detail, Object, TargetDetail};
 use crate::core::state::State;
 use crate::core::version::ClusterVersion;
 
-/// Returns the targets or buckets that are new, changed or failing.
-pub fn targets_to_probe(state: &State, kind: Kind) -> impl Iterator<Item = &Object> {
-    let is_on = state.core().version >= ClusterVersion::WITH_BACKUP_GENERATIONS;
-    let is_due = |target: &&Object| match &target.detail {
-        Detail::BackupTarget(detail) => !detail.probed || detail.failure.is_some(),
-        _ => true,
-    };
-    let all = state.of_kind(kind).map(|target| &**target).take_while(move |_| is_on);
-    all.filter(|target| !target.is_deleting()).filter(is_due)
+/// Returns whether a target or bucket is new, changed or failing.
+pub fn needs_probe(state: &State, target: &Object) -> bool {
+    let is_sound =
+        matches!(&target.detail, Detail::BackupTarget(detail) if detail.probed && detail.failure.is_none());
+    state.core().version >= ClusterVersion::WITH_BACKUP_GENERATIONS && !target.is_deleting() && !is_sound
 }
 
 /// Returns whether the probe of a target also has to search it for backups that the cluster does not know.
@@ -41,7 +37,10 @@ pub fn is_forgotten(state: &State, found: &FoundBackup) -> bool {
         }
     };
     let Some(workspace) = workspace(state, found.workspace) else { return true };
-    !workspace_backups(state, &backup_collection(workspace)).any(|(_, backup)| is_it(backup))
+    !state
+        .collection(&backup_collection(workspace))
+        .filter_map(|backup| with_detail(backup))
+        .any(|(_, backup)| is_it(backup))
 }
 
 pub(crate) fn workspace(state: &State, uid: Uuid) -> Option<&Object> {

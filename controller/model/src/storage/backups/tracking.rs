@@ -3,8 +3,8 @@
 
 use uuid::Uuid;
 
+use super::backups_of;
 use super::lineage::base_of;
-use super::workspace_backups;
 use crate::core::agents::AgentFeature;
 use crate::core::command::backups::DiskRead;
 use crate::core::object::{BackupDetail, BackupDisk, Detail, Object};
@@ -40,7 +40,7 @@ impl Tx {
         let descends = |disk: &BackupDisk| {
             disk.volume_uid == volume && disk.base.is_some() && disk.last_full_read == last_full_read
         };
-        let affected = workspace_backups(&self.state, &reporter.urn).filter(|(object, other)| {
+        let affected = backups_of(&self.state, &reporter.urn, &[volume]).filter(|(object, other)| {
             other.is_stored() && Some(object.uid) != last_full_read && other.disks().any(descends)
         });
         let affected: Vec<_> = affected.map(|(object, _)| object.clone()).collect();

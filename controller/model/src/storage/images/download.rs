@@ -115,7 +115,7 @@ impl State {
 
     /// Returns the images that the leader has to download.
     pub fn images_to_download(&self) -> impl Iterator<Item = &Arc<Object>> {
-        self.in_flight().filter(|image| self.is_downloading(image))
+        self.in_flight_of(Kind::Image).filter(|image| self.is_downloading(image))
     }
 
     /// Returns the images whose scheduled refresh is due.

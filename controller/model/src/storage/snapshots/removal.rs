@@ -5,7 +5,7 @@ use rempart_api::{Kind, Urn};
 use crate::core::object::Object;
 use crate::core::state::State;
 use crate::core::tx::{Deletion as _, Tx};
-use crate::storage::backups::workspace_backups;
+use crate::storage::backups::backups_of;
 
 impl State {
     /// Returns whether a snapshot or an unfinished backup prevents the deletion of `volume`.
@@ -23,8 +23,8 @@ impl Tx {
             let _ = self.delete_resource(urn);
         }
         // An unfinished backup would never complete, and would hold its schedule up.
-        let unfinished = workspace_backups(&self.state, &volume.urn)
-            .filter(|(_, backup)| !backup.is_stored() && backup.contains_volume(volume.uid));
+        let unfinished =
+            backups_of(&self.state, &volume.urn, &[volume.uid]).filter(|(_, backup)| !backup.is_stored());
         for urn in unfinished.map(|(backup, _)| backup.urn.clone()).collect::<Vec<_>>() {
             let _ = self.delete_resource(urn);
         }

@@ -40,7 +40,7 @@ impl<'a> Outlook<'a> {
     pub(crate) fn of(state: &'a State, schedule: &Object) -> Outlook<'a> {
         let mut outlook = Outlook::default();
         let Spec::BackupSchedule(spec) = &schedule.spec else { return outlook };
-        let (index, zone) = (SeriesIndex::new(state, &schedule.urn), LocalZone::of(spec));
+        let (index, zone) = (SeriesIndex::new(state, schedule), LocalZone::of(spec));
         let cadence = Cadence::new(spec, &zone, schedule.created_at);
         for source in volumes(state, schedule, spec).chain(instances(state, schedule, spec)) {
             let series = index.series(schedule, source);

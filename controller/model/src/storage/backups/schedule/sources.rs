@@ -8,9 +8,8 @@ use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
 use crate::core::object::{BackupDetail, Detail, Object};
-use crate::core::spec::Spec;
 use crate::core::state::State;
-use crate::storage::backups::workspace_backups;
+use crate::storage::backups::with_detail;
 
 /// Returns the volumes with data that the schedule backs up on their own.
 pub(super) fn volumes<'a>(
@@ -57,22 +56,20 @@ enum SeriesSource {
 
 type Series<'a> = Vec<(&'a Object, &'a BackupDetail)>;
 
-/// The scheduled backups of a workspace by schedule name and source, newest first.
-pub(super) struct SeriesIndex<'a>(BTreeMap<&'a str, BTreeMap<SeriesSource, Series<'a>>>);
+/// The backups of a schedule by source, newest first.
+pub(super) struct SeriesIndex<'a>(BTreeMap<SeriesSource, Series<'a>>);
 
 impl<'a> SeriesIndex<'a> {
-    /// Indexes the workspace of `urn` in one pass over its backups.
-    pub(super) fn new(state: &'a State, urn: &Urn) -> SeriesIndex<'a> {
+    pub(super) fn new(state: &'a State, schedule: &Object) -> SeriesIndex<'a> {
         let mut index = SeriesIndex(BTreeMap::new());
-        for (backup, detail) in workspace_backups(state, urn).filter(|(backup, _)| !backup.is_deleting()) {
-            let Spec::Backup(spec) = &backup.spec else { continue };
-            let Some(schedule) = spec.schedule.as_deref() else { continue };
+        let backups = state.named(state.lookups.backups_by_schedule.get(schedule.urn.clone()));
+        for (backup, detail) in backups.filter(|backup| !backup.is_deleting()).filter_map(with_detail) {
             let instance = state.targets(backup, Kind::Instance).next();
             let source =
                 instance.map_or(SeriesSource::Volume(detail.first.volume_uid), SeriesSource::Instance);
-            index.0.entry(schedule).or_default().entry(source).or_default().push((backup, detail));
+            index.0.entry(source).or_default().push((backup, detail));
         }
-        for series in index.0.values_mut().flat_map(BTreeMap::values_mut) {
+        for series in index.0.values_mut() {
             series.sort_by_key(|(backup, _)| Reverse(backup.created_at));
         }
         index
@@ -86,7 +83,7 @@ impl<'a> SeriesIndex<'a> {
         } else {
             SeriesSource::Volume(source.uid)
         };
-        let series = self.0.get(schedule.urn.name()).and_then(|sources| sources.get(&key));
+        let series = self.0.get(&key);
         let is_own = |(backup, detail): &(&Object, &BackupDetail)| {
             backup.was_created_for(detail.schedule_uid, schedule)
                 && (!is_instance || backup.was_created_for(detail.instance_uid, source))

@@ -12,7 +12,7 @@ use crate::core::refusal::RefusalClass;
 use crate::fixture::*;
 use crate::{
     BackupRecord, BackupTask, FoundBackup, ProbedTarget, StoredGeneration, backups_to_reverify,
-    inherited_verification, needs_scan, retention, targets_to_probe,
+    inherited_verification, needs_probe, needs_scan, retention,
 };
 
 const DAY_MS: i64 = 24 * 3_600_000;
@@ -138,7 +138,9 @@ fn format_1_is_written_before_the_upgrade_and_by_older_agents() {
 
 #[test]
 fn a_target_is_probed_when_it_is_saved_and_while_it_fails() {
-    let due = |world: &World| targets_to_probe(&world.state, Kind::BackupTarget).count();
+    let due = |world: &World| {
+        world.state.of_kind(Kind::BackupTarget).filter(|target| needs_probe(&world.state, target)).count()
+    };
     let probed = |version, failure| BackupEvent::Probed(ProbedTarget { version, failure, unlisted: None });
     let mut world = running();
     assert_eq!(due(&world), 0);
