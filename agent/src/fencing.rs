@@ -27,7 +27,7 @@ use uuid::Uuid;
 
 /// Time for which a host must not respond.
 const PROBE_DURATION: Duration = Duration::from_secs(5);
-/// Delay between connection attempts that fail without an answer, such as for lack of a route.
+/// Interval between connection attempts. The kernel's own retries back off, and would miss a host that returns late in the probe.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Carries out the leader's fencing requests. Cheap to clone.
@@ -100,17 +100,25 @@ async fn first_to_respond(
     addresses: impl Iterator<Item = SocketAddr>,
     limit: Duration,
 ) -> Option<SocketAddr> {
-    let mut probes = JoinSet::new();
-    for address in addresses {
-        probes.spawn(async move {
-            let silence = [ErrorKind::HostUnreachable, ErrorKind::NetworkUnreachable, ErrorKind::TimedOut];
-            while TcpStream::connect(address).await.is_err_and(|error| silence.contains(&error.kind())) {
-                tokio::time::sleep(PROBE_INTERVAL).await;
-            }
-            address
-        });
+    let addresses: Vec<SocketAddr> = addresses.collect();
+    let silence = [ErrorKind::HostUnreachable, ErrorKind::NetworkUnreachable, ErrorKind::TimedOut];
+    let (mut attempts, mut tick) = (JoinSet::new(), tokio::time::interval(PROBE_INTERVAL));
+    let mut end = std::pin::pin!(tokio::time::sleep(limit));
+    loop {
+        tokio::select! {
+            biased;
+            Some(attempt) = attempts.join_next() => if let Ok(Some(address)) = attempt {
+                return Some(address);
+            },
+            () = &mut end => return None,
+            _ = tick.tick() => for address in addresses.iter().copied() {
+                attempts.spawn(async move {
+                    let error = TcpStream::connect(address).await.err();
+                    error.is_none_or(|error| !silence.contains(&error.kind())).then_some(address)
+                });
+            },
+        }
     }
-    tokio::time::timeout(limit, probes.join_next()).await.ok()??.ok()
 }
 
 fn unblock(
@@ -183,5 +191,19 @@ mod tests {
         assert_eq!(first_to_respond([address].into_iter(), PROBE_DURATION).await, Some(address));
         drop(listener);
         assert_eq!(first_to_respond([address].into_iter(), PROBE_DURATION).await, Some(address));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn host_that_returns_between_the_kernels_retries_is_alive() {
+        // The kernel drops the SYNs for a listener whose queue is full, and repeats one only after a second of real time.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let listener = socket.listen(0).unwrap();
+        let address = listener.local_addr().unwrap();
+        let _queued = TcpStream::connect(address).await.unwrap();
+        let mut probe = std::pin::pin!(first_to_respond([address].into_iter(), Duration::from_secs(100)));
+        tokio::time::timeout(Duration::from_millis(100), &mut probe).await.unwrap_err();
+        drop(listener);
+        assert_eq!(probe.await, Some(address));
     }
 }
