@@ -348,7 +348,7 @@ impl Session {
         // A host without guests may have no other change that triggers this check.
         let answers = self.context.observations.borrow().as_ref().is_some_and(|now| now.hypervisor.available);
         if answers && !self.introduced_hypervisor {
-            // A stalled libvirt must not delay the next heartbeat.
+            // A stalled libvirt must not hold heartbeats back until the session times out.
             if let Ok(Err(end)) = tokio::time::timeout(SURVEY_TIMEOUT, self.resend_hello()).await {
                 return Err(end);
             }

@@ -13,6 +13,7 @@ use rempart_daemon::settings::{Program, value};
 use rempart_model::ClusterVersion;
 
 use crate::auth::Issuers;
+use crate::fleet::DeadHostTime;
 use crate::http::StatusTable;
 
 mod acme;
@@ -142,6 +143,15 @@ pub struct RunArgs {
         value_parser = clap::value_parser!(u64).range(200..=60_000)
     )]
     pub election_ms: u64,
+    /// Time for which a host must be silent before it is fenced and its instances are restarted elsewhere, in seconds, from 7 to 240. A
+    /// network outage of about this length has the same effect. Set the same value on every controller.
+    #[arg(
+        long,
+        env = "REMPART_DEAD_HOST_SECONDS",
+        default_value_t = DeadHostTime::DEFAULT.0,
+        value_parser = clap::value_parser!(u32).range(DeadHostTime::RANGE)
+    )]
+    pub dead_host_seconds: u32,
     /// Amount of Raft log after the latest snapshot that triggers a new snapshot, in MiB; the snapshot's size is used if it is
     /// larger.
     #[arg(

@@ -22,6 +22,7 @@ mod services;
 mod session;
 #[cfg(test)]
 pub(crate) mod simulated;
+mod timing;
 mod wire;
 
 use std::collections::BTreeMap;
@@ -46,14 +47,13 @@ use crate::pki::Sealer;
 use crate::raft::Node;
 use crate::replica::Replica;
 use session::AgentSender;
+pub use timing::DeadHostTime;
 
-/// Interval between an agent's heartbeats.
-pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// Time an agent is kept waiting for a leader. The agent gives up on a controller after 10 s.
 const LEADER_WAIT: Duration = Duration::from_secs(5);
-/// Idle timeout of a session. Longer than an agent's maximum reconnect backoff (10 s), so that a controller outage does not make
+/// Time for an agent to open a new session. Longer than an agent's maximum reconnect backoff (10 s), so that a controller outage does not make
 /// hosts look lost.
-pub const SESSION_TIMEOUT: Duration = Duration::from_secs(15);
+pub const RECONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The hosts connected to this replica. Cheap to clone.
 #[derive(Clone)]
@@ -68,6 +68,7 @@ struct Inner {
     node: Node,
     replica: Replica,
     sealer: Arc<Sealer>,
+    dead_host_time: DeadHostTime,
     /// Host to its newest session here.
     sessions: Mutex<BTreeMap<String, NewestSession>>,
     /// See [`Fleet::ended_sessions`].
@@ -91,12 +92,13 @@ struct NewestSession {
 
 impl Fleet {
     /// Creates a fleet without sessions.
-    pub fn new(node: Node, replica: Replica, sealer: Arc<Sealer>) -> Fleet {
+    pub fn new(node: Node, replica: Replica, sealer: Arc<Sealer>, dead_host_time: DeadHostTime) -> Fleet {
         Fleet {
             inner: Arc::new(Inner {
                 node,
                 replica,
                 sealer,
+                dead_host_time,
                 sessions: Mutex::default(),
                 ended_sessions: AtomicU64::new(0),
                 lost: watch::Sender::default(),
@@ -105,6 +107,11 @@ impl Fleet {
                 acme_tokens: Mutex::default(),
             }),
         }
+    }
+
+    /// Returns the time after which a silent host can be declared dead.
+    pub fn dead_host_time(&self) -> DeadHostTime {
+        self.inner.dead_host_time
     }
 
     /// Returns the hosts that connected but belong to another restored cluster, with the reason.

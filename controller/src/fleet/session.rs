@@ -32,7 +32,7 @@ use super::desired::{
 use super::in_flight::{InFlight, REPORTS_PER_ENTRY};
 use super::last_sent::LastSent;
 use super::networks::CarriedNetworks;
-use super::{Fleet, HEARTBEAT_INTERVAL, SESSION_TIMEOUT, SessionGuard, migrations, wire};
+use super::{Fleet, RECONNECT_TIMEOUT, SessionGuard, migrations, wire};
 use resume_wait::ResumeWait;
 
 /// Messages to an agent.
@@ -92,7 +92,7 @@ async fn serve(
     incoming: &mut Streaming<AgentMessage>,
     outgoing: &AgentSender,
 ) -> Result<&'static str, Status> {
-    let first = timeout(SESSION_TIMEOUT, incoming.message()).await.map_err(|_| {
+    let first = timeout(RECONNECT_TIMEOUT, incoming.message()).await.map_err(|_| {
         Status::deadline_exceeded("timed out waiting for the Hello that must begin the session")
     })??;
     let Some(AgentMessage { message: Some(MessageFromAgent::Hello(hello)) }) = first else {
@@ -148,7 +148,8 @@ async fn serve(
     let changes = fleet.inner.replica.host_changes(host);
     let state = fleet.inner.replica.state();
     let cluster_id = state.core().cluster_id.map(|id| id.to_string()).unwrap_or_default();
-    let heartbeat_seconds = u32::try_from(HEARTBEAT_INTERVAL.as_secs()).unwrap_or(5);
+    let timing = fleet.dead_host_time();
+    let heartbeat_seconds = u32::try_from(timing.heartbeat_interval().as_secs()).unwrap_or(5);
     send(outgoing, MessageToAgent::Welcome(Welcome { cluster_id, heartbeat_seconds, term: open.term }))
         .await?;
     let mut ordered = orders(&state, host);
@@ -171,7 +172,7 @@ async fn serve(
     let mut has_withheld_locks = false;
     loop {
         tokio::select! {
-            message = timeout_at(last_word + SESSION_TIMEOUT, incoming.message()), if in_flight.has_capacity() => {
+            message = timeout_at(last_word + timing.session_timeout(), incoming.message()), if in_flight.has_capacity() => {
                 let Ok(message) = message else { return Ok("the agent timed out") };
                 let Some(message) = message? else { return Ok("the agent disconnected") };
                 last_word = Instant::now();

@@ -18,7 +18,6 @@ use crate::raft::Node;
 use crate::replica::{Replica, propose_as_system};
 
 const CEPH_TIMEOUT: Duration = Duration::from_secs(25);
-const TICK: Duration = Duration::from_millis(500);
 /// Delay before a resource that no host could take, or a failed request, is tried again.
 const RETRY: Duration = Duration::from_secs(2);
 
@@ -34,7 +33,8 @@ struct FailoverDriver<'a> {
 pub(super) async fn run(node: &Node, replica: &Replica, fleet: &Fleet) {
     let failovers = &FailoverDriver { node, replica, fleet, liveness: Liveness::new(replica, fleet) };
     let (mut busy, mut tasks) = (BTreeSet::new(), FuturesUnordered::new());
-    let mut tick = tokio::time::interval(TICK);
+    // The delay of a tick adds to the failover time, so it shrinks with the setting.
+    let mut tick = tokio::time::interval(fleet.dead_host_time().heartbeat_interval() / 10);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {

@@ -6,11 +6,11 @@ use rempart_api::Kind;
 use rempart_model::{Command, Detail, HostName};
 use tokio::time::{Duration, Instant};
 
-use crate::fleet::{Fleet, SESSION_TIMEOUT};
+use crate::fleet::{Fleet, RECONNECT_TIMEOUT};
 use crate::raft::Node;
 use crate::replica::{Replica, propose_as_system};
 
-/// Marks every host that has had no session here for longer than [`SESSION_TIMEOUT`]. The time counts from the session's end or from the
+/// Marks every host that has had no session here for longer than [`RECONNECT_TIMEOUT`]. The time counts from the session's end or from the
 /// start of this leadership, which gives agents time to move over from the previous leader.
 pub(super) async fn run(node: &Node, replica: &Replica, fleet: &Fleet) {
     let mut missing: BTreeMap<String, Instant> = BTreeMap::new();
@@ -26,7 +26,8 @@ pub(super) async fn run(node: &Node, replica: &Replica, fleet: &Fleet) {
         // Scan all hosts when a session has ended, and also periodically, because a host's last report may be applied only after
         // that.
         let ended = fleet.ended_sessions();
-        let unchanged = |(previous, at): (u64, Instant)| previous == ended && at.elapsed() < SESSION_TIMEOUT;
+        let unchanged =
+            |(previous, at): (u64, Instant)| previous == ended && at.elapsed() < RECONNECT_TIMEOUT;
         if missing.is_empty() && looked.is_some_and(unchanged) {
             continue;
         }
@@ -44,7 +45,7 @@ pub(super) async fn run(node: &Node, replica: &Replica, fleet: &Fleet) {
         for (host, changed_index) in silent {
             let since = *missing.entry(host.clone()).or_insert(now);
             // The host may have connected while the proposal for an earlier one was waiting.
-            if now - since >= SESSION_TIMEOUT && !fleet.is_connected(&host) {
+            if now - since >= RECONNECT_TIMEOUT && !fleet.is_connected(&host) {
                 tracing::warn!(host, "host unreachable");
                 // A session that begins meanwhile changes the host, and then this changes nothing.
                 let judged = HostName { host, changed_index: Some(changed_index) };

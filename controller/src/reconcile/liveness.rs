@@ -8,12 +8,11 @@ use rempart_model::{FenceObstacle, HostDetail, State};
 use rempart_proto::agent::v1::{FencingAction, FencingRequest};
 use tokio::time::Instant;
 
-use crate::fleet::{Fleet, HEARTBEAT_INTERVAL};
+use crate::fleet::{DeadHostTime, Fleet};
 use crate::replica::{Replica, now};
 
-/// The silence after which peers probe a host. The probe takes 5 s more.
-const SUSPECT_AFTER: Duration = HEARTBEAT_INTERVAL.saturating_mul(2);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
+const SESSION_END_DELAY: Duration = Duration::from_millis(250);
 /// Number of peers that probe a host, and that are tried in turn to blocklist it.
 const PEERS: usize = 3;
 
@@ -42,7 +41,14 @@ impl<'a> Liveness<'a> {
 
     /// Returns whether a host has been silent for long enough to be probed.
     pub(super) fn is_silent(&self, host: &str) -> bool {
-        self.silence(host) >= SUSPECT_AFTER
+        let (silence, default) = (self.silence(host), DeadHostTime::DEFAULT.until_probe());
+        if silence >= self.fleet.dead_host_time().until_probe() {
+            // A lower setting does not make agents find a new leader any sooner.
+            silence >= default || self.fleet.last_heard(host) >= Some(self.leading_since)
+        } else {
+            // A higher setting has already been waited for if an earlier leader has fenced the host.
+            silence >= default && self.replica.state().has_failed(host)
+        }
     }
 
     /// Has the peers of a silent host probe it.
@@ -59,11 +65,16 @@ impl<'a> Liveness<'a> {
             ..FencingRequest::default()
         };
         drop(state);
+        let heard = self.fleet.last_heard(host);
         let probes =
             peers.iter().map(|peer| self.fleet.request_fencing(peer, request.clone(), PROBE_TIMEOUT));
         let replies: Vec<_> = join_all(probes).await.into_iter().flatten().collect();
-        // A session that has not timed out yet would mark the host as reachable again.
-        if self.fleet.is_connected(host) || !self.is_suspect(&self.replica.state(), host) {
+        // An open session would mark the host as reachable again. That of a dead host times out at about this moment.
+        if self.fleet.is_connected(host) {
+            tokio::time::sleep(SESSION_END_DELAY).await;
+        }
+        let is_back = self.fleet.is_connected(host) || self.fleet.last_heard(host) != heard;
+        if is_back || !self.is_suspect(&self.replica.state(), host) {
             Verdict::NotSuspect
         } else if peers.is_empty() {
             Verdict::Unconfirmed(FenceObstacle::NoPeer)
@@ -104,7 +115,8 @@ impl<'a> Liveness<'a> {
     /// Returns whether a host is silent, and nothing but the probe keeps it from being fenced.
     fn is_suspect(&self, state: &State, host: &str) -> bool {
         // A host that failed at the same moment may have sent its last heartbeat later.
-        let is_late = |(name, _): &(&str, &HostDetail)| self.silence(name) > HEARTBEAT_INTERVAL * 3 / 2;
+        let late = self.fleet.dead_host_time().heartbeat_interval() * 3 / 2;
+        let is_late = |(name, _): &(&str, &HostDetail)| self.silence(name) > late;
         let silent = state.hosts().filter(is_late).map(|(name, _)| name.to_owned()).collect();
         self.is_silent(host) && state.fence_hold(host, &silent, now()).is_none()
     }

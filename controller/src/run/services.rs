@@ -15,7 +15,7 @@ use crate::backup::Backups;
 use crate::blob::{self, Blobs};
 use crate::config::RunArgs;
 use crate::console::{self, Consoles};
-use crate::fleet::Fleet;
+use crate::fleet::{DeadHostTime, Fleet};
 use crate::instance_metrics::MetricsStore;
 use crate::pki::Enrolment;
 use crate::service::{Observations, Service, Settings as ServiceSettings};
@@ -58,7 +58,12 @@ impl Services {
         authenticator: Authenticator,
     ) -> anyhow::Result<Services> {
         let Core { node, replica, keys, peers, projection, store, cluster_dir, .. } = core;
-        let fleet = Fleet::new(node.clone(), replica.clone(), keys.sealer.clone());
+        let fleet = Fleet::new(
+            node.clone(),
+            replica.clone(),
+            keys.sealer.clone(),
+            DeadHostTime(settings.dead_host_seconds),
+        );
         let public_url = public_url(settings);
         let (missing_history, missing_history_rx) = watch::channel(0);
         let (held_up, held_up_rx) = watch::channel(reconcile::RemovalBlockers::new());

@@ -13,7 +13,7 @@ use tokio::time::{Instant, advance, sleep_until};
 use tonic::codegen::Service as _;
 use uuid::Uuid;
 
-use crate::fleet::Fleet;
+use crate::fleet::{DeadHostTime, Fleet};
 use crate::pki::{Peers, Sealer};
 use crate::raft::simulated::{self, Pause};
 use crate::raft::{Limits, Node, RaftService, Settings, services};
@@ -159,8 +159,10 @@ impl Controller {
             }
             let service = serve(&node, &replica, &projection, members, id)?;
             let sealer = Arc::new(Sealer::new(&[7; 32])?);
-            let fleet =
-                (scenario == Scenario::Failovers).then(|| Fleet::new(node.clone(), replica.clone(), sealer));
+            // The controllers differ, as they do while an operator changes the setting.
+            let dead_host_time = if id == 2 { DeadHostTime(7) } else { DeadHostTime::DEFAULT };
+            let fleet = (scenario == Scenario::Failovers)
+                .then(|| Fleet::new(node.clone(), replica.clone(), sealer, dead_host_time));
             let reconciling =
                 reconcile::run_simulated(node.clone(), replica.clone(), fleet.clone(), founding(), 100);
             tokio::spawn(reconciling);

@@ -11,7 +11,7 @@ use rempart_tests::{
 };
 use serde_json::json;
 
-use super::site::{CEPH_SKU, Site, plug_in};
+use super::site::{CEPH_SKU, FASTEST_FAILOVER, Site, plug_in};
 
 const TARGET: Duration = Duration::from_secs(30);
 const SIMULATED_GUESTS: usize = 200;
@@ -26,14 +26,19 @@ async fn one_real_guest() {
     assert!(outage <= TARGET);
 }
 
-/// Agents, probes and Ceph's blocklist are real; guests and their disks are simulated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "figures, not a test: make bench"]
 async fn many_simulated_guests() {
+    fail_over_simulated_guests(&[]).await;
+    fail_over_simulated_guests(&[FASTEST_FAILOVER]).await;
+}
+
+/// Agents, probes and Ceph's blocklist are real; guests and their disks are simulated.
+async fn fail_over_simulated_guests(settings: &[(&'static str, &str)]) {
     let dir = tempfile::Builder::new().prefix("rp").tempdir_in("/tmp").expect("a temporary directory");
     let storage = StorageNetwork::create(dir.path()).expect("a network");
     let ceph = storage.start_ceph(&dir.path().join("ceph")).expect("a cluster");
-    let cluster = Cluster::start(&dir.path().join("c"), 3).await.expect("a cluster");
+    let cluster = Cluster::start_with(&dir.path().join("c"), 3, settings).await.expect("a cluster");
     let (controllers, pooled) = (cluster.layout.internal_addresses(), fleet_directory());
     // Only their network namespaces are used.
     let servers =
@@ -99,7 +104,7 @@ async fn many_simulated_guests() {
     wait_until_running(&mut spares, SIMULATED_GUESTS).await;
     let last = cut.elapsed();
     println!(
-        "failover of {SIMULATED_GUESTS} simulated guests: the first started after {first:.1?}, the last after {last:.1?}"
+        "failover of {SIMULATED_GUESTS} simulated guests with {settings:?}: the first started after {first:.1?}, the last after {last:.1?}"
     );
     assert!(last <= TARGET);
 }

@@ -2,6 +2,7 @@
 
 mod bmc;
 mod clients;
+mod dead_host_time;
 mod figures;
 mod partitions;
 mod recovery;

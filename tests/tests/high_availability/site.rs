@@ -19,6 +19,9 @@ use crate::traffic::fixture::Fixture;
 /// The storage SKU of volumes in Ceph.
 pub(super) const CEPH_SKU: &str = "rbd";
 
+/// The lowest value of the setting `dead-host-seconds`.
+pub(super) const FASTEST_FAILOVER: (&str, &str) = ("REMPART_DEAD_HOST_SECONDS", "7");
+
 /// Longer than the silence and the probes after which a dead host is fenced.
 const FENCE_WINDOW: Duration = Duration::from_secs(25);
 
@@ -87,6 +90,18 @@ impl Site {
         let scenario = start(fixture).await;
         scenario.fixture.log_progress("the guest runs");
         Site { scenario, forwarders: forwarders.into_inner(), failed: Vec::new(), ceph, storage, _dir: dir }
+    }
+
+    /// Restarts the controllers one by one with a setting.
+    pub(super) async fn configure(&mut self, (name, value): (&'static str, &str)) {
+        let cluster = &mut self.scenario.fixture.cluster;
+        cluster.environment.push((name, value.to_owned()));
+        for id in 1..=cluster.controllers.len() {
+            cluster.take(id).terminate();
+            cluster.start_controller(id).expect("it starts");
+            cluster.ready(id).await.expect("it is ready");
+        }
+        self.scenario.fixture.wait_until_connected().await;
     }
 
     /// Runs `ceph` or `rbd` as the administrator.

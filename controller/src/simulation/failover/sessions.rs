@@ -6,8 +6,8 @@ use rempart_model::{Command, HostSeen};
 use rempart_proto::agent::v1::{FencingReply, FencingRequest};
 use tokio::time::Instant;
 
+use crate::fleet::Fleet;
 use crate::fleet::simulated::SimulatedSession;
-use crate::fleet::{Fleet, SESSION_TIMEOUT};
 use crate::raft::Node;
 use crate::replica::{Replica, mint, propose_as_system};
 use uuid::Uuid;
@@ -33,7 +33,7 @@ impl Sessions {
 
     /// Ends the sessions that have timed out, and all of them if this controller does not lead.
     pub(in crate::simulation) fn expire(&mut self, node: &Node) {
-        let is_recent = |heard: Instant| heard.elapsed() < SESSION_TIMEOUT;
+        let is_recent = |heard: Instant| heard.elapsed() < self.fleet.dead_host_time().session_timeout();
         self.open.retain(|host, _| node.is_leader() && self.fleet.last_heard(host).is_some_and(is_recent));
     }
 
