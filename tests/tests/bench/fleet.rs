@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Everything runs on this machine. The agents are real except for their hypervisors and disks, and their data directories are on a
-//! tmpfs. Sizes come from the environment (docs/reference/performance.md). Any failure fails the run, as does a create that costs the CPU of
+//! tmpfs. Sizes come from the environment (docs/internals/benchmarks.md). Any failure fails the run, as does a create that costs the CPU of
 //! too many GETs.
 
 #![allow(clippy::print_stdout)] // figures
