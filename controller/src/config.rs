@@ -149,7 +149,7 @@ pub struct RunArgs {
         long,
         env = "REMPART_DEAD_HOST_SECONDS",
         default_value_t = DeadHostTime::DEFAULT.0,
-        value_parser = clap::value_parser!(u32).range(DeadHostTime::RANGE)
+        value_parser = dead_host_seconds
     )]
     pub dead_host_seconds: u32,
     /// Amount of Raft log after the latest snapshot that triggers a new snapshot, in MiB; the snapshot's size is used if it is
@@ -359,6 +359,12 @@ fn cluster_version(text: &str) -> Result<ClusterVersion, String> {
         || format!("must be a number between {} and {}", ClusterVersion::OLDEST, ClusterVersion::NEWEST);
     let version = text.parse().map(ClusterVersion).map_err(|_| known())?;
     version.check_known().map(|()| version).map_err(|_| known())
+}
+
+fn dead_host_seconds(text: &str) -> Result<u32, String> {
+    let (lowest, highest) = DeadHostTime::RANGE.into_inner();
+    let seconds = text.parse().ok().filter(|seconds| DeadHostTime::RANGE.contains(seconds));
+    seconds.ok_or_else(|| format!("must be a whole number from {lowest} to {highest}, without a unit"))
 }
 
 fn parse_peer(text: &str) -> Result<(u64, String), String> {

@@ -18,7 +18,7 @@ impl DeadHostTime {
     /// The default.
     pub const DEFAULT: DeadHostTime = DeadHostTime(15);
     /// The valid values. The lowest allows for two heartbeats, a second apart, before the probe.
-    pub const RANGE: RangeInclusive<i64> = 7..=240;
+    pub const RANGE: RangeInclusive<u32> = 7..=240;
 
     /// Returns the silence after which peers probe a host.
     pub fn until_probe(self) -> Duration {

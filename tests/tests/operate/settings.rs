@@ -60,6 +60,8 @@ fn invalid_setting_is_reported_with_its_location() {
         ("http-tls-cert = \"x.pem\"", [":6: http-tls-cert", "requires http-tls-key", "its key"]),
         ("http-tls-key = \"x.pem\"", [":6: http-tls-key", "requires http-tls-cert", "its key"]),
         ("election-ms = 5", [":6: election-ms", "\"5\"", "200..=60000"]),
+        ("dead-host-seconds = 6", [":6: dead-host-seconds", "\"6\"", "from 7 to 240"]),
+        ("dead-host-seconds = \"10s\"", [":6: dead-host-seconds", "10s", "without a unit"]),
         ("log = \"rempart=loud\"", [":6: log", "rempart=loud", "invalid value"]),
         ("metrics-listen = \"9464\"", [":6: metrics-listen", "ADDRESS:PORT", "9464"]),
         ("status-table = \"x\"", [":6: status-table", "one of", "x"]),
