@@ -28,7 +28,7 @@ pub(crate) use rules::{Admission, Admitted, SpecRules, without};
 pub use secret::SEALED_PREFIX;
 pub use shape::{SpecError, SpecErrorKind, read_shape};
 pub(crate) use status::StatusFields;
-pub(crate) use target::{ReferenceTarget, is_custom_route};
+pub(crate) use target::{ReferenceTarget, has_custom_routes, is_custom_route};
 
 /// Message for a change to an immutable field.
 pub(crate) const IMMUTABLE: Message =

@@ -18,12 +18,12 @@ use crate::core::refusal::{Faults as _, FieldError, Refusal, list_names};
 use crate::core::spec::references::literals_among;
 use crate::core::spec::{
     Admission, Admitted, Link, LinkStrength, ReferenceTarget, Spec, SpecRules, StatusFields, check_count,
-    without,
+    has_custom_routes, without,
 };
 use crate::core::state::State;
 use crate::core::tx::{ObjectChange, Tx};
 use crate::core::version::ClusterVersion;
-use routers::{NextHop, Routers, has_custom_routes};
+use routers::{NextHop, Routers};
 
 /// The kinds that a route may target, besides an address. The last one needs cluster version 5.
 pub(crate) const TARGETS: [Kind; 3] = [Kind::InternetGateway, Kind::Instance, Kind::NatGateway];

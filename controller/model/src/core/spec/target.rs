@@ -8,8 +8,10 @@ use std::net::IpAddr;
 use rempart_api::network::Route;
 use rempart_api::{Kind, Reference};
 
+use super::Spec;
 use crate::core::cidr_block::{CidrBlock, parse_address};
 use crate::core::message::Message;
+use crate::core::object::Object;
 
 /// The target of such a reference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,9 +31,7 @@ impl ReferenceTarget {
         if let Ok(address) = parse_address(text) {
             return Ok(ReferenceTarget::Address(address));
         }
-        let mut segments = text.rsplit('/');
-        let collection = segments.nth(1).unwrap_or_default();
-        if let Some(kind) = kinds.iter().find(|kind| kind.info().collection == collection) {
+        if let Some(kind) = kinds.iter().find(|kind| names_kind(reference, **kind)) {
             return Ok(ReferenceTarget::Resource(*kind));
         }
         if text.split_once('/').is_some_and(|(address, _)| parse_address(address).is_ok()) {
@@ -55,7 +55,16 @@ impl ReferenceTarget {
     }
 }
 
+fn names_kind(reference: &Reference, kind: Kind) -> bool {
+    reference.resource.rsplit('/').nth(1) == Some(kind.info().collection)
+}
+
 /// Returns whether a route leads to anything but an internet gateway.
 pub(crate) fn is_custom_route(route: &Route) -> bool {
-    route.target_ref.resource.rsplit('/').nth(1) != Some(Kind::InternetGateway.info().collection)
+    !names_kind(&route.target_ref, Kind::InternetGateway)
+}
+
+/// Returns whether an object is a route table with such a route.
+pub(crate) fn has_custom_routes(object: &Object) -> bool {
+    matches!(&object.spec, Spec::RouteTable(table) if table.routes.iter().any(is_custom_route))
 }

@@ -13,7 +13,7 @@ use super::multi_index::MultiIndex;
 use super::{Name, State};
 use crate::core::cidr_block::CidrBlock;
 use crate::core::object::{Detail, Object};
-use crate::core::spec::{Spec, is_custom_route};
+use crate::core::spec::{Spec, has_custom_routes};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Lookups {
@@ -135,8 +135,7 @@ fn service_hosts(object: &Object) -> Vec<Name> {
 }
 
 fn network_if_custom(object: &Object) -> Vec<Urn> {
-    let Spec::RouteTable(table) = &object.spec else { return Vec::new() };
-    Vec::from_iter(object.urn.parent().filter(|_| table.routes.iter().any(is_custom_route)))
+    Vec::from_iter(object.urn.parent().filter(|_| has_custom_routes(object)))
 }
 
 fn volumes(object: &Object) -> Vec<Uuid> {

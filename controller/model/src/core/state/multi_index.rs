@@ -1,5 +1,7 @@
 //! An index in which an object can have several keys, and a key several objects.
 
+use std::collections::BTreeSet;
+
 use imbl::OrdSet;
 use rempart_api::{Kind, Urn};
 
@@ -20,10 +22,11 @@ impl<K: Ord + Clone> MultiIndex<K> {
     pub(super) fn update(&mut self, [old, new]: [Option<&Object>; 2], keys_of: fn(&Object) -> Vec<K>) {
         let [before, after] = [old, new].map(|version| version.map(keys_of).unwrap_or_default());
         let Some(object) = new.or(old).filter(|_| before != after) else { return };
-        for key in before {
-            self.0.remove(&(key, object.urn.clone()));
+        let [before, after] = [before, after].map(BTreeSet::from_iter);
+        for key in before.difference(&after) {
+            self.0.remove(&(key.clone(), object.urn.clone()));
         }
-        self.0.extend(after.into_iter().map(|key| (key, object.urn.clone())));
+        self.0.extend(after.difference(&before).map(|key| (key.clone(), object.urn.clone())));
     }
 
     /// Returns the objects that have `key`, in the order of their names.

@@ -96,6 +96,7 @@ pub fn due_migrations(state: &State, now: Timestamp) -> Vec<DueMigration> {
     }
     // This comes before the drains, which would move the same volume to a host that its instance may not fit on.
     let mut due = Vec::from_iter(next_of_new_instances(state, now));
+    // Objects are visited in the order of their URNs, which sort by kind first.
     let mut kinds = [Kind::Host, Kind::Instance, Kind::Migration];
     kinds.sort_unstable();
     for object in kinds.into_iter().flat_map(|kind| state.in_flight_of(kind)) {

@@ -13,7 +13,7 @@ use super::{routes_of, target_of};
 use crate::core::cidr_block::{CidrBlock, number_of};
 use crate::core::message::Message;
 use crate::core::object::Object;
-use crate::core::spec::{ReferenceTarget, is_custom_route};
+use crate::core::spec::ReferenceTarget;
 use crate::core::state::State;
 use crate::network::desired::PlacedNic;
 use crate::network::nat_gateways::NatGateway;
@@ -34,11 +34,6 @@ pub(in crate::network) struct Routers<'a> {
     nics: BTreeMap<&'a Urn, &'a PlacedNic<'a>>,
     addresses: BTreeMap<IpAddr, &'a PlacedNic<'a>>,
     pub(in crate::network) gateways: Vec<NatGateway<'a>>,
-}
-
-/// Returns whether a route table has a route to anything but an internet gateway.
-pub(in crate::network) fn has_custom_routes(table: &Object) -> bool {
-    routes_of(table).iter().any(is_custom_route)
 }
 
 impl<'a> Routers<'a> {
