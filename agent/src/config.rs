@@ -116,7 +116,7 @@ pub struct Arguments {
     #[arg(long, env = "REMPART_AGENT_DISK_MIB")]
     pub disk_mib: Option<u64>,
     /// Maximum rate at which volumes are read for backups, in MiB per second.
-    #[arg(long, env = "REMPART_AGENT_BACKUP_MIB_PER_SECOND", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, env = "REMPART_AGENT_BACKUP_MIB_PER_SECOND", default_value_t = 100, value_parser = value::number(1..=u32::MAX))]
     pub backup_mib_per_second: u32,
     /// Days between the backups that read a whole volume to check the tracking of its changes; with 0, every backup does.
     #[arg(long, env = "REMPART_AGENT_BACKUP_FULL_READ_DAYS", default_value_t = 30)]
@@ -131,10 +131,10 @@ pub struct Arguments {
     pub serial_log_max_bytes: u64,
     /// Interval at which the host's state is polled, in seconds. Changes normally trigger a notification; this bounds the delay if
     /// one is lost.
-    #[arg(long, env = "REMPART_AGENT_LOOK_EVERY_SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, env = "REMPART_AGENT_LOOK_EVERY_SECONDS", default_value_t = 10, value_parser = value::number(1..=u64::MAX))]
     pub look_every_seconds: u64,
     /// Interval at which the metrics of instances are sampled, in seconds.
-    #[arg(long, env = "REMPART_AGENT_SAMPLE_SECONDS", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=50))]
+    #[arg(long, env = "REMPART_AGENT_SAMPLE_SECONDS", default_value_t = 20, value_parser = value::number::<u64>(1..=50))]
     pub sample_seconds: u64,
     /// File from which the host's boot ID is read; change it only if several hosts share one kernel.
     #[arg(long, env = "REMPART_AGENT_BOOT_ID_FILE", default_value = "/proc/sys/kernel/random/boot_id")]

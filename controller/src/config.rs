@@ -120,7 +120,7 @@ pub struct RunArgs {
         long,
         env = "REMPART_HTTP_CONNECTIONS",
         default_value_t = 4096,
-        value_parser = clap::value_parser!(u32).range(16..=100_000)
+        value_parser = value::number::<u32>(16..=100_000)
     )]
     pub http_connections: u32,
     /// Rate limit per caller and controller, in requests per second, with bursts of twice that; 0 disables the limit.
@@ -140,7 +140,7 @@ pub struct RunArgs {
         long,
         env = "REMPART_ELECTION_MS",
         default_value_t = 1000,
-        value_parser = clap::value_parser!(u64).range(200..=60_000)
+        value_parser = value::number::<u64>(200..=60_000)
     )]
     pub election_ms: u64,
     /// Time for which a host must be silent before it is fenced and its instances are restarted elsewhere, in seconds, from 7 to 240. A
@@ -149,7 +149,7 @@ pub struct RunArgs {
         long,
         env = "REMPART_DEAD_HOST_SECONDS",
         default_value_t = DeadHostTime::DEFAULT.0,
-        value_parser = dead_host_seconds
+        value_parser = value::number(DeadHostTime::RANGE)
     )]
     pub dead_host_seconds: u32,
     /// Amount of Raft log after the latest snapshot that triggers a new snapshot, in MiB; the snapshot's size is used if it is
@@ -158,11 +158,11 @@ pub struct RunArgs {
         long,
         env = "REMPART_SNAPSHOT_AFTER_MIB",
         default_value_t = 256,
-        value_parser = clap::value_parser!(u64).range(1..=1_048_576)
+        value_parser = value::number::<u64>(1..=1_048_576)
     )]
     pub snapshot_after_mib: u64,
     /// Retention of the audit trail in this controller's database, in days; unlimited by default.
-    #[arg(long, env = "REMPART_AUDIT_DAYS", value_parser = clap::value_parser!(u64).range(1..=36_500))]
+    #[arg(long, env = "REMPART_AUDIT_DAYS", value_parser = value::number::<u64>(1..=36_500))]
     pub audit_days: Option<u64>,
     /// Scale of operation deadlines, as a percentage of the values in docs/operating/deadlines.md; must be the same on every
     /// controller.
@@ -170,7 +170,7 @@ pub struct RunArgs {
         long,
         env = "REMPART_DEADLINE_PERCENT",
         default_value_t = 100,
-        value_parser = clap::value_parser!(u64).range(1..=10_000)
+        value_parser = value::number::<u64>(1..=10_000)
     )]
     pub deadline_percent: u64,
     /// Interval between comparisons of the controllers' state, in seconds.
@@ -178,7 +178,7 @@ pub struct RunArgs {
         long,
         env = "REMPART_COMPARE_SECONDS",
         default_value_t = 60,
-        value_parser = clap::value_parser!(u64).range(1..=86_400)
+        value_parser = value::number::<u64>(1..=86_400)
     )]
     pub compare_seconds: u64,
     /// Highest cluster version to upgrade to; by default, the highest that all controllers support.
@@ -189,7 +189,7 @@ pub struct RunArgs {
         long,
         env = "REMPART_CONSOLE_TOKEN_SECONDS",
         default_value_t = 60,
-        value_parser = clap::value_parser!(u64).range(1..=60)
+        value_parser = value::number::<u64>(1..=60)
     )]
     pub console_token_seconds: u64,
     /// Directory of the web console's files, as installed by the Debian package or built by `scripts/web`.
@@ -200,7 +200,7 @@ pub struct RunArgs {
         long,
         env = "REMPART_SESSION_SECONDS",
         default_value_t = 43_200,
-        value_parser = clap::value_parser!(u64).range(1..=2_592_000)
+        value_parser = value::number::<u64>(1..=2_592_000)
     )]
     pub session_seconds: u64,
     /// Number of accounts that the owners of one tenant can create by inviting people. With 0, only operators invite.
@@ -359,12 +359,6 @@ fn cluster_version(text: &str) -> Result<ClusterVersion, String> {
         || format!("must be a number between {} and {}", ClusterVersion::OLDEST, ClusterVersion::NEWEST);
     let version = text.parse().map(ClusterVersion).map_err(|_| known())?;
     version.check_known().map(|()| version).map_err(|_| known())
-}
-
-fn dead_host_seconds(text: &str) -> Result<u32, String> {
-    let (lowest, highest) = DeadHostTime::RANGE.into_inner();
-    let seconds = text.parse().ok().filter(|seconds| DeadHostTime::RANGE.contains(seconds));
-    seconds.ok_or_else(|| format!("must be a whole number from {lowest} to {highest}, without a unit"))
 }
 
 fn parse_peer(text: &str) -> Result<(u64, String), String> {

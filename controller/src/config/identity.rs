@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use rempart_daemon::settings::value;
 
 use super::parse_peer;
 
@@ -148,7 +149,7 @@ pub struct CertificateOptions {
         long,
         env = "REMPART_CERTIFICATE_LIFETIME_SECONDS",
         default_value_t = 86_400,
-        value_parser = clap::value_parser!(u64).range(2..=7_776_000)
+        value_parser = value::number::<u64>(2..=7_776_000)
     )]
     pub certificate_lifetime_seconds: u64,
     /// Certificate of the REST API (PEM, with its chain). Without one, the API serves plain HTTP, which is suitable on loopback or

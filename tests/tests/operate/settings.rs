@@ -59,13 +59,13 @@ fn invalid_setting_is_reported_with_its_location() {
         ("http-listen = \"here\"", [":6: http-listen", "\"here\"", "an IP address and port"]),
         ("http-tls-cert = \"x.pem\"", [":6: http-tls-cert", "requires http-tls-key", "its key"]),
         ("http-tls-key = \"x.pem\"", [":6: http-tls-key", "requires http-tls-cert", "its key"]),
-        ("election-ms = 5", [":6: election-ms", "\"5\"", "200..=60000"]),
+        ("election-ms = 5", [":6: election-ms", "\"5\"", "from 200 to 60000"]),
         ("dead-host-seconds = 6", [":6: dead-host-seconds", "\"6\"", "from 7 to 240"]),
         ("dead-host-seconds = \"10s\"", [":6: dead-host-seconds", "10s", "without a unit"]),
         ("log = \"rempart=loud\"", [":6: log", "rempart=loud", "invalid value"]),
         ("metrics-listen = \"9464\"", [":6: metrics-listen", "ADDRESS:PORT", "9464"]),
         ("status-table = \"x\"", [":6: status-table", "one of", "x"]),
-        ("election-ms = \"1 s\"", [":6: election-ms", "1 s", "invalid digit"]),
+        ("election-ms = \"1 s\"", [":6: election-ms", "1 s", "without a unit"]),
     ] {
         let path = file(dir.path(), &format!("{valid}{more}\n"));
         let path = path.to_str().expect("UTF-8");

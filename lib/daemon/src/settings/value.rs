@@ -1,6 +1,22 @@
 //! Parsers for value types that several settings share.
 
+use std::fmt::Display;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
+
+/// Returns a parser of whole numbers whose error names the range, also for a value such as `10s`.
+pub fn number<T>(range: RangeInclusive<T>) -> impl Fn(&str) -> Result<T, String> + Clone
+where
+    T: FromStr + PartialOrd + Display + Clone,
+{
+    move |text| {
+        let number = text.trim().parse().ok().filter(|number| range.contains(number));
+        number.ok_or_else(|| {
+            format!("must be a whole number from {} to {}, without a unit", range.start(), range.end())
+        })
+    }
+}
 
 /// Parses a listen address: a local IP address and a port.
 ///
