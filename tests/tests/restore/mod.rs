@@ -43,6 +43,36 @@ impl Operator {
         Operator { public_key: text(&output.stdout).trim().to_owned(), dir }
     }
 
+    /// Creates keys, and backs the cluster up through controller `id`.
+    pub(crate) fn with_backup(layout: &Layout, id: usize) -> Operator {
+        let keys = Operator::new();
+        assert!(keys.back_up(layout, id, "backup.age").status.success());
+        std::fs::copy(layout.cluster_dir().join("root.key"), keys.file("root.key")).expect("the root key");
+        keys
+    }
+
+    /// Replaces all controllers with a restored one at the address of the first. Returns the clients of the operator and of alice, once
+    /// it accepts writes.
+    pub(crate) async fn replace_controllers(&self, cluster: &mut Cluster) -> (Client, Client) {
+        while let Some(id) = cluster.controllers.first().map(|controller| controller.id) {
+            cluster.kill(id);
+        }
+        cluster.layout.ports.push(cluster.layout.ports[0]);
+        let id = cluster.layout.ports.len();
+        let restored = self.restore(&cluster.layout, id, &[]);
+        assert!(restored.status.success(), "{}", text(&restored.stderr));
+        cluster.layout.bootstrap_with(id);
+        cluster.start_controller(id).expect("it starts");
+        cluster.ready(id).await.expect("it serves");
+        let operator = client(cluster, id, "operator").await;
+        until_some("the cluster to open", WAIT_TIMEOUT, || async {
+            let restored = restoration(&operator).await?;
+            restored.opened_at.ok_or(format!("{restored:?}"))
+        })
+        .await;
+        (operator, client(cluster, id, "alice").await)
+    }
+
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }

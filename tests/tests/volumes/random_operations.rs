@@ -138,7 +138,7 @@ async fn wait_for_deletions(lab: &Lab, plan: &Plan) {
 }
 
 /// Sets the data volumes of `web`, and keeps the SKU and boot volume that it has by now.
-async fn set_data_volumes(lab: &Lab, volumes: &[&str]) {
+pub(super) async fn set_data_volumes(lab: &Lab, volumes: &[&str]) {
     let mut spec = lab.view(&instance("web")).await.expect("it exists").spec;
     spec["dataVolumes"] =
         volumes.iter().map(|name| json!({ "deviceRef": format!("block-storages/{name}") })).collect();

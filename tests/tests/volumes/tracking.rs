@@ -7,7 +7,10 @@ use rempart_tests::{released_programs, tenant_command};
 
 use super::backups::{backup, verified};
 use super::export::succeeds;
+use super::random_operations::migration::OtherHost;
+use super::random_operations::set_data_volumes;
 use super::*;
+use crate::restore::Operator;
 
 /// Keeps the periodic full read out of a test that asserts what is read.
 pub(super) const NO_FULL_READS: (&str, &str) = ("REMPART_AGENT_BACKUP_FULL_READ_DAYS", "65535");
@@ -59,10 +62,18 @@ impl BackupSeries {
         .await;
     }
 
-    async fn back_up(&mut self, lab: &Lab, reads: Reads) {
+    async fn request(&mut self, lab: &Lab) {
         self.count += 1;
         let spec = json!({ "blockStorageRef": format!("block-storages/{}", self.volume) });
         lab.alice.put(&self.newest(), &json!({ "spec": spec })).await.expect("accepted");
+    }
+
+    async fn back_up(&mut self, lab: &Lab, reads: Reads) {
+        self.request(lab).await;
+        self.wait_until_stored(lab, reads).await;
+    }
+
+    async fn wait_until_stored(&self, lab: &Lab, reads: Reads) {
         let status =
             lab.wait_for_status(&self.newest(), "to be stored", |status| status["state"] == "active").await;
         let [read_mb, size_gb] = ["readMB", "sizeGB"].map(|field| status[field].as_u64());
@@ -267,5 +278,52 @@ async fn a_full_read_repairs_and_reports_a_write_that_the_bitmap_missed() {
     lab.kill_agent();
     lab.agent.environment.pop();
     lab.start_agent();
+    series.check(&lab, Reads::Changes).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backups_in_a_directory_pool_follow_a_new_leader_a_restore_and_a_failover() {
+    let pool = tempfile::Builder::new().prefix("rp").tempdir_in("/tmp").expect("a directory");
+    std::fs::create_dir(pool.path().join("volumes")).expect("a directory");
+    let pools = format!("nas={}", pool.path().display());
+    let environment = [NO_FULL_READS, ("REMPART_AGENT_POOLS", &pools)];
+    let mut lab = Lab::open_with(3, &environment).await;
+    let target = create_backup_target(&lab.operator, "main").await;
+    create_sku(&lab.operator, "shared", &[("pool", "nas")]).await;
+    let home = tempfile::tempdir().expect("a home");
+    succeeds(&lab, home.path(), "run web -w w --image tiny --volume-sku shared --no-network --timeout 120");
+    lab.alice
+        .put(&volume("data"), &json!({ "spec": { "sizeGB": 1, "skuRef": "skus/shared" } }))
+        .await
+        .expect("a volume");
+    set_data_volumes(&lab, &["data"]).await;
+    lab.wait_until_active(&instance("web")).await;
+    let mut other = OtherHost::start(&lab, &environment);
+    let mut series = BackupSeries::new("data", target.path());
+    series.check(&lab, Reads::Everything).await;
+    let keys = Operator::with_backup(&lab.cluster.layout, 1);
+
+    // Without its agent, the backup is still waiting when the leader dies.
+    series.write(&lab).await;
+    lab.kill_agent();
+    series.request(&lab).await;
+    let operators = [1, 2, 3].map(|id| lab.cluster.client(id, "operator").expect("a client"));
+    let leader = lab.cluster.leader(&operators).await;
+    lab.cluster.kill(leader);
+    let successor = lab.cluster.leader(&operators).await;
+    [lab.operator, lab.alice] =
+        ["operator", "alice"].map(|user| lab.cluster.client(successor, user).expect("a client"));
+    lab.start_agent();
+    series.wait_until_stored(&lab, Reads::Changes).await;
+    series.check(&lab, Reads::Changes).await;
+
+    series.write(&lab).await;
+    (lab.operator, lab.alice) = keys.replace_controllers(&mut lab.cluster).await;
+    series.check(&lab, Reads::Everything).await;
+    series.check(&lab, Reads::Changes).await;
+
+    series.write(&lab).await;
+    other.fail_over(&mut lab).await;
+    series.check(&lab, Reads::Everything).await;
     series.check(&lab, Reads::Changes).await;
 }

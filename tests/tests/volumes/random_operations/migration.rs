@@ -43,7 +43,7 @@ impl OtherHost {
     }
 
     /// Cuts the power of the lab's host, and recovers `web` on this one.
-    pub(super) async fn fail_over(&mut self, lab: &mut Lab) {
+    pub(in crate::volumes) async fn fail_over(&mut self, lab: &mut Lab) {
         let dead = Urn::global(Kind::Host, &lab.agent.host);
         lab.cut_host_power();
         wait_for(lab, &dead, |status| status["failover"].is_object()).await;
