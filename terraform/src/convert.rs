@@ -89,7 +89,12 @@ pub fn value(kind: &Type, json: &Json) -> Value {
 
 /// Returns whether two values are equivalent. References are resolved relative to `from`.
 pub fn is_same(kind: &Type, one: &Value, other: &Value, from: &Urn) -> bool {
-    if one == other || (one.is_empty() && other.is_empty()) {
+    // In a map, a key has a meaning even if its text is empty.
+    let is_empty = |value: &Value| match (kind, value) {
+        (Type::Map, Value::Object(entries)) => entries.values().all(|entry| *entry == Value::Null),
+        _ => value.is_empty(),
+    };
+    if one == other || (is_empty(one) && is_empty(other)) {
         return true;
     }
     match (kind, one, other) {
@@ -227,6 +232,12 @@ mod tests {
         ] {
             assert!(!same(other, urn), "{other}");
         }
+    }
+
+    #[test]
+    fn map_with_an_empty_text_differs_from_no_map() {
+        let is_absent = |map| is_same(&Type::Map, &Value::from(map), &Value::Null, &instance_urn());
+        assert_eq!([json!({}), json!({ "flag": "" })].map(is_absent), [true, false]);
     }
 
     #[test]

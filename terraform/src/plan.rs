@@ -79,7 +79,11 @@ pub fn plan(
             {
                 before.clone()
             }
-            (_, Value::Null) if attribute.has_two_nothings() && before.is_empty() => before.clone(),
+            (_, Value::Null)
+                if attribute.has_two_nothings() && is_same(&attribute.kind, before, &Value::Null, &from) =>
+            {
+                before.clone()
+            }
             (_, specified)
                 if *before != Value::Null
                     && specified != Value::Null
