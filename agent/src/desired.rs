@@ -334,6 +334,11 @@ impl Instance {
     pub fn volumes(&self) -> impl Iterator<Item = Uuid> + '_ {
         self.hardware.iter().flat_map(|hardware| hardware.disks.iter().map(|disk| disk.volume))
     }
+
+    /// Returns the images in the CD drives.
+    pub fn cds(&self) -> impl Iterator<Item = &Blob> {
+        self.hardware.iter().flat_map(|hardware| hardware.cd_drives.iter().flatten())
+    }
 }
 
 /// Guest-visible hardware, allocated once by the controllers.
@@ -359,6 +364,9 @@ pub struct Hardware {
     /// GPUs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gpus: Option<GuestGpus>,
+    /// The raw image in each CD drive; `None` for an empty one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cd_drives: Vec<Option<Blob>>,
 }
 
 /// The GPUs that a guest gets at each start.

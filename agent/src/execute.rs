@@ -281,6 +281,9 @@ impl Executor {
                 self.check_responding(disk.volume)?;
                 self.hypervisor.limit_disk(*uid, disk)?;
             }
+            Action::ChangeCd { instance, drive, image } => {
+                self.hypervisor.change_cd(*instance, *drive, image.as_deref())?
+            }
             Action::Resume(uid) => {
                 // Encrypted volumes are opened only now.
                 self.volumes_of(*uid).into_iter().try_for_each(|volume| self.give_ceph_key(volume))?;

@@ -14,6 +14,7 @@
 //!           ABSENT   DeleteVolume                          no domain may use it
 //! instance  PRESENT  AttachDisk, then DetachDisk           running, and its disks differ from the desired ones
 //!                    HotPlugNic, AttachNic -> EnableLink   running, and it lacks a NIC (`plan::hot_plug`)
+//!                    FetchImage or VerifyBase, ChangeCd    it lacks its CD (`plan::cd`)
 //!                    LimitDisk                             running, and a disk's I/O limits differ
 //!                    CreateRunDir -> WriteSeed -> Define   off, volumes ready, or created just before; then power (`plan::power`)
 //!                    MarkFirstBoot, before Define          it has a new boot volume, created from an image
@@ -27,16 +28,17 @@
 
 use crate::desired::{Blob, CopySource, Digest, Nic, Object, Restore, Seed, VolumePool};
 use crate::disk::source::{DiskSource, RbdAccess};
-use crate::layout::DataDir;
 use crate::ledger::power::PowerRecord;
 use crate::ledger::{InstanceRecord, LedgerSnapshot};
 use crate::vm::{Firmware, Guest, GuestDisk, GuestNic};
 use crate::world::{HostContext, ObservedHost};
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
+mod cd;
 mod hot_plug;
 mod instance;
 pub mod power;
@@ -237,6 +239,15 @@ pub enum Action {
     },
     /// Changes the I/O limits of a running guest's disk.
     LimitDisk(Uuid, GuestDisk),
+    /// Replaces or ejects the CD of a running guest.
+    ChangeCd {
+        /// The guest.
+        instance: Uuid,
+        /// The position of the drive.
+        drive: u8,
+        /// The file in the image cache; `None` to eject.
+        image: Option<PathBuf>,
+    },
     /// Resumes a paused guest.
     Resume(Uuid),
     /// Resumes a guest that was paused because the disk was full.
@@ -288,6 +299,7 @@ impl Action {
             Self::AttachDisk(..) => "attach disk",
             Self::DetachDisk { .. } => "detach disk",
             Self::LimitDisk(..) => "limit disk",
+            Self::ChangeCd { .. } => "change CD",
             Self::Resume(_) => "resume",
             Self::ResumeAfterFullDisk(_) => "resume after full disk",
             Self::PressPowerButton(..) => "press power button",
@@ -421,12 +433,12 @@ pub fn plan(input: PlanInput<'_>) -> BTreeMap<Object, ObjectPlan> {
 
 /// Builds the hypervisor's description of a guest. Returns `None` for an instance without hardware, which is being removed.
 pub fn guest(
-    data: &DataDir,
+    host: &HostContext,
     ledger: &LedgerSnapshot,
     record: &InstanceRecord,
     in_ceph: &BTreeMap<Uuid, RbdAccess>,
 ) -> Option<Guest> {
-    let instance = &record.instance;
+    let (instance, data) = (&record.instance, &host.data);
     let hardware = instance.hardware.as_ref()?;
     let disks = hardware.disks.iter().map(|disk| {
         let volume = ledger.volumes.get(&disk.volume).map(|record| &record.volume);
@@ -454,6 +466,7 @@ pub fn guest(
         disks: disks.collect(),
         nics: nics.collect(),
         gpus: Vec::new(),
+        cd_drives: hardware.cd_drives.iter().map(|cd| Some(host.images.file(cd.as_ref()?))).collect(),
         seed: data.seed_file(instance.uid),
         run_dir: data.run_dir(instance.uid),
     })

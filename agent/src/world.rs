@@ -33,7 +33,7 @@ pub struct ObservedHost {
     pub missing_keys: BTreeSet<Uuid>,
     /// Complete copies of volumes, and the images they are for.
     pub captures: BTreeMap<Uuid, BTreeSet<Uuid>>,
-    /// Base images of volumes that have no file yet.
+    /// CDs, and the base images of volumes that have no file yet.
     pub images: BTreeMap<Blob, ImageState>,
     /// Fingerprints of seed images; empty where a file is there but is not a seed of ours.
     pub seeds: BTreeMap<Uuid, String>,
@@ -117,7 +117,10 @@ impl ObservedHost {
             Ok(captures) => world.captures = captures,
             Err(error) => tracing::warn!(%error, "cannot list volume copies"),
         }
-        for uid in ledger.instances.keys() {
+        for (uid, record) in &ledger.instances {
+            for blob in record.instance.cds() {
+                world.images.entry(blob.clone()).or_insert_with(|| disks.image(blob));
+            }
             if let Some(fingerprint) = disks.seed(*uid) {
                 world.seeds.insert(*uid, fingerprint);
             }

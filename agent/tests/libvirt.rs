@@ -84,7 +84,8 @@ impl Fixture {
                 ..blank_disk(&files, 0)
             }],
             nics: vec![],
-            gpus: vec![],
+            gpus: Vec::new(),
+            cd_drives: Vec::new(),
             seed: files.join("seed.img"),
             run_dir: files.clone(),
         };

@@ -115,7 +115,7 @@ kinds! {
         spec: storage::ImageSpec, status: Some(storage::ImageStatus),
         quota: None, parts: No, deletion: Last, command: Some(60), menu: Some(Compute(30)),
         columns: [NAME, STATE, Computed("SIZE"), Text("ARCH", "/spec/cpuArchitecture"), Computed("BOOT"),
-            Text("INITIALIZER", "/spec/initializer"), Computed("FROM"), AGE, REASON],
+            Text("INITIALIZER", "/spec/initializer"), Computed("FROM"), AGE, REASON, Computed("TYPE")],
     }
     NetworkSku {
         name: "network-sku", collection: "skus", noun: "network SKU",

@@ -16,6 +16,7 @@ pub mod audit;
 pub mod authorization;
 pub mod backup;
 pub mod catalogue;
+pub mod cd;
 pub mod certificate;
 #[cfg(feature = "client")]
 pub mod client;

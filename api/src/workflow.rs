@@ -12,6 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::cd::{AttachCd, EjectCd};
 use crate::inference::ApiKey;
 use crate::message::MessageId;
 use crate::{Kind, StringMap, Urn};
@@ -51,7 +52,8 @@ pub const OWNER_ANNOTATION: &str = "rempart.part-of";
 /// along with its workspace, whatever the value, so it must never be on a volume or a disowned part.
 pub const NETWORK_OWNER_ANNOTATION: &str = "rempart.run.made-for";
 
-/// Annotation of a restored volume: the image that the original was created from, as `TENANT/NAME`. A rebuild uses it by default.
+/// Annotation of a volume that was restored, or installed from an ISO image: the image that its system came from, as `TENANT/NAME`. A
+/// rebuild uses it by default.
 pub const ORIGINAL_IMAGE_ANNOTATION: &str = "rempart.original-image";
 
 /// Annotation of a volume that a rebuild or a restore in place created: the names of its predecessors, the first one first, separated
@@ -124,6 +126,14 @@ workflows! {
     EditRoutes(EditRoutes) {
         name: "edit-routes", kinds: [Network], since: 5, verb: "change the routes of",
         summary: "Add or remove routes of a network",
+    }
+    AttachCd(AttachCd) {
+        name: "attach-cd", kinds: [Instance], since: 6, verb: "attach a CD to",
+        summary: "Put an ISO image into the CD drive of an instance",
+    }
+    EjectCd(EjectCd) {
+        name: "eject-cd", kinds: [Instance], since: 6, verb: "eject the CD of",
+        summary: "Empty the CD drive of an instance",
     }
 }
 

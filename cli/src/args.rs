@@ -7,7 +7,7 @@ pub(crate) mod suggestions;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::{
-    apply, audit, change, cluster, console, context, create, dependence, export, failover, fleet, host,
+    apply, audit, cd, change, cluster, console, context, create, dependence, export, failover, fleet, host,
     image, import, launch, mcp, migration, model, net, power, protection, public_ip, rebuild, resize,
     security_group, sovereignty, ssh, ssh_key, volume, web,
 };
@@ -205,6 +205,9 @@ restarted automatically, whatever its priority.")]
     Logs(console::Logs),
     /// Log in to an instance with SSH
     Ssh(ssh::Ssh),
+    /// Attach or eject an ISO image
+    #[command(subcommand)]
+    Cd(cd::Command),
     /// Trace connections through networks
     #[command(subcommand)]
     Net(net::Command),

@@ -13,9 +13,9 @@ use rempart_api::action::InstanceAction;
 
 use args::{Args, Command, List, suggestions};
 use commands::{
-    apply, audit, change, cluster, console, context, create, dependence, endpoint, export, failover, fleet,
-    host, image, import, launch, mcp, migration, model, net, power, protection, public_ip, rebuild, resize,
-    resources, security_group, sovereignty, ssh, ssh_key, status, top, usage, volume, watch, web,
+    apply, audit, cd, change, cluster, console, context, create, dependence, endpoint, export, failover,
+    fleet, host, image, import, launch, mcp, migration, model, net, power, protection, public_ip, rebuild,
+    resize, resources, security_group, sovereignty, ssh, ssh_key, status, top, usage, volume, watch, web,
 };
 use plumbing::config::Config;
 use plumbing::failure::{Exit, Failure, Result};
@@ -136,6 +136,7 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
             protection::set(&open()?, command, matches!(args.command, Command::Protect(_))).await
         }
         Command::SetFailover(command) => failover::set(&open()?, command).await,
+        Command::Cd(command) => cd::run(&open()?, command).await,
         Command::Grow(grow) => change::grow(&open()?, grow).await,
         Command::Resize(resize) => resize::run(&open()?, resize).await,
         Command::Reinitialize(command_args) => rebuild::reinitialize(&open()?, command_args).await,

@@ -311,10 +311,10 @@ impl Protocol for Provider {
         let is_replan = replacement::unmark(&mut prior_private) && prior.is_none();
         let mut planned_private =
             extra_attributes::keep_imported(resource, prior.as_ref(), &prior_private, &mut config);
-        if crate::settings::keep_imported_priority(prior.as_ref(), &prior_private, &mut config)
+        if crate::settings::keep_imported_extensions(prior.as_ref(), &prior_private, &mut config)
             && planned_private != extra_attributes::IMPORTED
         {
-            planned_private.extend(crate::settings::IMPORTED_PRIORITY);
+            planned_private.extend(crate::settings::IMPORTED_EXTENSIONS);
         }
         if prior.is_some() {
             planned_private.extend(replacement::PLANNED);

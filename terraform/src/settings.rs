@@ -2,6 +2,7 @@
 //!
 //! Invariant: an apply changes a setting only if its plan showed that change, even if the plan was saved long before.
 
+use rempart_api::cd::CD;
 use rempart_api::client::Client;
 use rempart_api::failover::FAILOVER;
 use rempart_api::workflow::ChangeAction;
@@ -30,24 +31,27 @@ pub fn changes(resource: &Resource, prior: &Object, mut planned: Json) -> Json {
     planned
 }
 
-/// Hides a failover priority that was set outside the state `known`, so that no plan removes it.
+/// The extensions that a configuration manages only if it names them.
+const OPTIONAL_EXTENSIONS: [&str; 2] = [FAILOVER, CD];
+
+/// Hides a failover priority or a CD that was set outside the state `known`, so that no plan removes it.
 pub fn hide_unmanaged(known: &Object, view: &mut ResourceView) {
     let is_managed =
-        matches!(known.get("extensions"), Some(Value::Object(all)) if all.contains_key(FAILOVER));
-    if let Some(extensions) = view.extensions.as_mut().filter(|_| !is_managed && !is_import(known)) {
-        extensions.remove(FAILOVER);
+        |key: &str| matches!(known.get("extensions"), Some(Value::Object(all)) if all.contains_key(key));
+    if let Some(extensions) = view.extensions.as_mut().filter(|_| !is_import(known)) {
+        extensions.retain(|key, _| !OPTIONAL_EXTENSIONS.contains(&key.as_str()) || is_managed(key));
     }
 }
 
-/// Private state that marks an instance whose failover priority comes from its import.
-pub const IMPORTED_PRIORITY: &[u8] = b"imported-priority";
+/// Private state that marks an instance whose failover priority or CD comes from its import.
+pub const IMPORTED_EXTENSIONS: &[u8] = b"imported-priority";
 
-/// Keeps the failover priority that an import found, while the configuration has no extensions. Returns whether it does.
-pub fn keep_imported_priority(prior: Option<&Object>, private: &[u8], config: &mut Object) -> bool {
+/// Keeps the failover priority and the CD that an import found, while the configuration has no extensions. Returns whether it does.
+pub fn keep_imported_extensions(prior: Option<&Object>, private: &[u8], config: &mut Object) -> bool {
     let Some(Value::Object(found)) = prior.and_then(|prior| prior.get("extensions")) else { return false };
-    let is_imported = private == IMPORTED || private.ends_with(IMPORTED_PRIORITY);
+    let is_imported = private == IMPORTED || private.ends_with(IMPORTED_EXTENSIONS);
     let keeps = is_imported
-        && found.contains_key(FAILOVER)
+        && OPTIONAL_EXTENSIONS.iter().any(|key| found.contains_key(*key))
         && config.get("extensions").is_none_or(|configured| *configured == Value::Null);
     if keeps {
         config.insert("extensions".to_owned(), Value::Object(found.clone()));

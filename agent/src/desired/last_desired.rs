@@ -110,6 +110,8 @@ fn hardware(hardware: &Hardware) -> wire::Hardware {
         memory_mib: hardware.memory_mib,
         disks: disks.collect(),
         nics: nics.collect(),
+        // An adopted instance gets no CD, because the name of its image is unknown.
+        cd_drives: Vec::new(),
         gpus: hardware.gpus.clone().map(|gpus| wire::GuestGpus { model: gpus.model, count: gpus.count }),
     }
 }

@@ -353,6 +353,7 @@ fn hardware(message: wire::Hardware) -> Result<Hardware, String> {
         disks: message.disks.into_iter().map(disk).collect::<Result<_, _>>()?,
         nics: message.nics.into_iter().map(nic).collect::<Result<_, _>>()?,
         gpus: message.gpus.map(gpus).transpose()?,
+        cd_drives: cd_drives(message.cd_drives)?,
     };
     let mut slots: Vec<u32> = hardware.disks.iter().map(|disk| disk.slot).collect();
     slots.extend(hardware.nics.iter().map(|nic| nic.slot));
@@ -360,6 +361,13 @@ fn hardware(message: wire::Hardware) -> Result<Hardware, String> {
     let volumes = hardware.disks.iter().map(|disk| disk.volume).collect();
     ensure(all_distinct(volumes), "a volume is attached twice")?;
     Ok(hardware)
+}
+
+fn cd_drives(drives: Vec<wire::CdDrive>) -> Result<Vec<Option<Blob>>, String> {
+    ensure(drives.len() <= 6, "the SATA controller has only six ports for CD drives")?;
+    let mut images = drives.iter().filter_map(|drive| drive.image.as_ref());
+    ensure(images.all(|image| image.format() == wire::ImageFormat::Raw), "a CD must be a raw image")?;
+    drives.into_iter().map(|drive| drive.image.map(blob).transpose()).collect()
 }
 
 fn gpus(wire::GuestGpus { model, count }: wire::GuestGpus) -> Result<GuestGpus, String> {

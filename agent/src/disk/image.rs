@@ -10,7 +10,7 @@
 //!
 //! Invariants: a volume never starts from unverified bytes; symbolic links are never followed; formats are never probed.
 
-use super::DiskError;
+use super::{DiskError, usage};
 use crate::desired::{Blob, Digest};
 use crate::durable;
 use rempart_image_format::{ImageError, validate_image};
@@ -129,13 +129,13 @@ impl ImageStore {
         durable::unfinished(&self.file(blob))
     }
 
-    /// Creates an empty temporary file for an image, if there is free space for the whole image.
+    /// Creates an empty temporary file for an image, if the whole image leaves enough free space for running guests.
     pub fn begin(&self, blob: &Blob) -> Result<File, DiskError> {
         let path = self.unfinished(blob);
         let at = DiskError::at(&path);
         durable::remove(&path).map_err(&at)?;
-        let disk = rustix::fs::statvfs(&self.directory).map_err(|errno| at(errno.into()))?;
-        if disk.f_bavail.saturating_mul(disk.f_frsize) < blob.size_bytes {
+        let disk = usage::of_file_system(&self.directory).map_err(&at)?;
+        if disk.free_mib < blob.size_bytes.div_ceil(1 << 20) + usage::margin_mib(&disk) {
             return Err(at(io::ErrorKind::StorageFull.into()));
         }
         OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(at)

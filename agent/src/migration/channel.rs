@@ -55,6 +55,9 @@ pub(super) struct Offer {
     /// The source's [`crate::desired::migration::Migration::live`], which the controllers fix when the transfer begins.
     pub(super) live: Option<u64>,
     pub(super) volumes: Vec<OfferedVolume>,
+    /// The images in the guest's CD drives.
+    #[serde(default)]
+    pub(super) cds: Vec<Blob>,
     /// Set if no files follow, because this is a preflight check. The text only pads the message.
     #[serde(default)]
     pub(super) preflight: Option<String>,

@@ -74,7 +74,7 @@ impl Migrations {
                 executor.ledger.keys().learn(volume.uid, key);
             }
         }
-        let images = offer.volumes.iter().filter_map(|volume| volume.image.clone());
+        let images = offer.volumes.iter().filter_map(|volume| volume.image.clone()).chain(offer.cds.clone());
         let mut missing_images: Vec<_> =
             images.filter(|blob| executor.host.images.state(blob) != ImageState::Verified).collect();
         missing_images.sort();

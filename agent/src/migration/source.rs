@@ -10,6 +10,7 @@ use super::files::{self, FileHead, FileRole, Throttle};
 use super::mirror::{Mirror, MirrorTarget};
 use super::{MigrationError, Migrations, Result};
 use crate::desired::migration::{Migration, MigrationOrder};
+use crate::disk::image::ImageState;
 use crate::disk::source::DiskSource;
 use crate::disk::volume_path::VolumePath;
 use crate::disk::{DiskError, overlay, usage};
@@ -230,7 +231,14 @@ impl Migrations {
             })
         };
         let volumes = migration.volumes().map(volume).collect::<Result<_>>()?;
-        Ok(Offer { live: migration.live, volumes, preflight: None })
+        let instance = migration.instance().and_then(|uid| ledger.instances.get(&uid));
+        let cds = instance.iter().flat_map(|record| record.instance.cds());
+        // A stopped guest's CD may not be here yet. The target then downloads it at the next start.
+        let cds = cds
+            .filter(|cd| matches!(executor.disks.image(cd), ImageState::Verified | ImageState::Unverified))
+            .cloned()
+            .collect();
+        Ok(Offer { live: migration.live, volumes, cds, preflight: None })
     }
 
     /// Sends every file that the target needs. Returns the length of the serial log that was sent.

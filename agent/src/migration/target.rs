@@ -86,7 +86,7 @@ impl Migrations {
         let guest = ledger
             .instances
             .get(&uid)
-            .and_then(|record| plan::guest(&executor.host.data, &ledger, record, &in_ceph));
+            .and_then(|record| plan::guest(&executor.host, &ledger, record, &in_ceph));
         executor.disks.create_run_dir(uid)?;
         self.context.libvirt.run_dir.create_sockets(migration.uid, self.context.migrator.qemu_owner()?)?;
         executor.networks.as_ref().map(|networks| networks.apply_for(uid)).transpose()?;

@@ -11,7 +11,7 @@
 //! Invariants: a link comes up only after its tap is in its network; a device is hot-plugged only at its own slot, which it keeps
 //! at the next start.
 
-use super::{Action, PlanInput};
+use super::{Action, ObjectPlan, PlanInput, cd};
 use crate::ledger::InstanceRecord;
 use crate::ledger::power::PowerStep;
 use crate::vm::{AttachedDevices, GuestDisk};
@@ -27,6 +27,8 @@ pub(super) struct HotPlug {
     pub(super) awaits_restart: bool,
     /// Changes to the I/O limits of attached disks, which do not affect progress.
     pub(super) limits: Vec<Action>,
+    /// The download or verification of a CD, which has claims of its own.
+    pub(super) fetch: Option<ObjectPlan>,
 }
 
 impl HotPlug {
@@ -37,7 +39,7 @@ impl HotPlug {
         attached: &AttachedDevices,
         waiting: &[Uuid],
     ) -> Self {
-        let Some(guest) = super::guest(&input.host.data, input.ledger, record, &input.world.in_ceph) else {
+        let Some(guest) = super::guest(input.host, input.ledger, record, &input.world.in_ceph) else {
             return Self::default();
         };
         // Leave the volumes alone that a restore of the cluster lost track of.
@@ -56,7 +58,7 @@ impl HotPlug {
         let disks = guest.disks.iter().filter(|disk| !attached.disks.contains_key(&disk.volume));
         let nics = guest.nics.iter().filter(|nic| !attached.taps.contains(&nic.tap));
         let mut missing_slots = disks.clone().map(|disk| disk.slot).chain(nics.map(|nic| nic.slot));
-        let awaits_restart = !missing_slots.all(has_port);
+        let awaits_restart = !missing_slots.all(has_port) || cd::awaits_restart(&guest, attached);
 
         let mut steps = nic_steps(record, attached, is_free);
         let mut is_pending = !steps.is_empty();
@@ -68,19 +70,24 @@ impl HotPlug {
             steps.extend(disk.encrypted.then_some(Action::GiveKey(disk.volume)));
             steps.push(Action::AttachDisk(guest.uuid, disk.clone()));
         }
+        let mut fetch = cd::fetch(input, record, Some(attached));
+        if fetch.is_none() {
+            steps.extend(cd::changes(&guest, attached));
+        }
         // Hot-unplug depends on the guest and may be slow, so it runs only when nothing is left to attach.
-        if steps.is_empty() {
+        if steps.is_empty() && fetch.is_none() {
             let volumes = attached.disks.keys().copied().filter(former);
             steps.extend(volumes.map(|volume| Action::DetachDisk { instance: guest.uuid, volume }));
         }
-        is_pending |= !steps.is_empty();
-        // After a hot-unplug, libvirt regenerates the guest's AppArmor profile, which would then forbid the commit of an overlay.
+        is_pending |= !steps.is_empty() || fetch.is_some();
+        // When a file leaves a guest, libvirt regenerates the guest's AppArmor profile, which would then forbid the commit of an overlay.
         if !attached.overlaid.is_empty() {
-            steps.retain(|step| !matches!(step, Action::DetachDisk { .. }));
+            steps.retain(|step| !matches!(step, Action::DetachDisk { .. } | Action::ChangeCd { .. }));
         }
         // Leave a guest alone while it shuts down: it is redefined once it is off.
         if input.ledger.power.get(&guest.uuid).is_some_and(|power| power.step == PowerStep::Stopping) {
             steps.clear();
+            fetch = None;
         }
 
         let differs = |disk: &&GuestDisk| {
@@ -89,7 +96,7 @@ impl HotPlug {
         };
         let limits = guest.disks.iter().filter(differs);
         let limits = limits.map(|disk| Action::LimitDisk(guest.uuid, disk.clone())).collect();
-        Self { steps, is_pending, awaits_restart, limits }
+        Self { steps, is_pending, awaits_restart, limits, fetch }
     }
 }
 

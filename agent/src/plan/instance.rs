@@ -2,7 +2,7 @@
 
 use super::hot_plug::HotPlug;
 use super::power::{self, PowerMove};
-use super::{Action, Claim, ObjectPlan, Obstacle, PlanInput, Progress, SharedSeed, volume};
+use super::{Action, Claim, ObjectPlan, Obstacle, PlanInput, Progress, SharedSeed, cd, volume};
 use crate::desired::{Nic, Presence, Volume};
 use crate::disk::usage;
 use crate::ledger::InstanceRecord;
@@ -100,6 +100,8 @@ fn present(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&D
             plan.actions = exchange.steps;
             // The guest may have missed the hot-unplug request.
             plan.wake_after = Some(plan.wake_after.map_or(UNPLUG_RETRY, |wake| wake.min(UNPLUG_RETRY)));
+        } else if let Some(fetch) = exchange.fetch.filter(|_| plan.actions.is_empty()) {
+            (plan.actions, plan.claims) = (fetch.actions, fetch.claims);
         }
         plan.progress = match waiting.is_empty() {
             true if is_done => Progress::Reached,
@@ -109,6 +111,10 @@ fn present(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&D
         return plan;
     }
     let starts = power.moves.contains(&PowerMove::Start);
+    // Only a start waits for the CD. Otherwise the report of a stop would be withheld until the download has ended.
+    if starts && let Some(fetch) = cd::fetch(input, record, domain.map(|domain| &domain.attached)) {
+        return fetch;
+    }
     // Chaining onto the volumes' steps saves one round. Starts are not chained: they would delay the volumes' report too long.
     let chained = !starts
         && domain.is_none()
@@ -167,7 +173,7 @@ fn preparation(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Optio
     if input.world.seeds.get(&uid) != Some(&record.seed_fingerprint) {
         actions.push(Action::WriteSeed(uid, SharedSeed(record.clone())));
     }
-    if let Some(guest) = super::guest(&input.host.data, input.ledger, record, &input.world.in_ceph)
+    if let Some(guest) = super::guest(input.host, input.ledger, record, &input.world.in_ceph)
         && domain.and_then(|domain| domain.definition.as_deref()) != Some(guest.digest().as_str())
     {
         if let Some(volume) = domain.and_then(|domain| new_boot_volume(input, record, domain))
@@ -230,7 +236,7 @@ fn power_actions(input: PlanInput<'_>, record: &InstanceRecord, moves: Vec<Power
 fn start(input: PlanInput<'_>, record: &InstanceRecord) -> Action {
     let with_gpus = || {
         let gpus = record.instance.hardware.as_ref()?.gpus.clone()?;
-        let guest = super::guest(&input.host.data, input.ledger, record, &input.world.in_ceph)?;
+        let guest = super::guest(input.host, input.ledger, record, &input.world.in_ceph)?;
         Some(Action::StartWithGpus(Box::new(guest), gpus))
     };
     with_gpus().unwrap_or(Action::Start(record.instance.uid))

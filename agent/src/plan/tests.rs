@@ -3,11 +3,13 @@ use crate::desired::{Disk, Hardware, ImageFormat, Instance, Power, Presence, Sta
 use crate::disk::image::{ImageState, ImageStore};
 use crate::disk::seed;
 use crate::disk::volume::VolumeMetadata;
+use crate::layout::DataDir;
 use crate::ledger::VolumeRecord;
 use crate::ledger::power::PowerStep;
 use crate::vm::{AttachedDevices, Domain, OffCause};
 use crate::world::VolumeState;
 
+mod cd;
 mod crash;
 mod nics;
 mod rebuild;
@@ -57,6 +59,7 @@ pub(crate) fn instance() -> Instance {
         presence: Presence::Present,
         hardware: Some(Hardware {
             gpus: None,
+            cd_drives: Vec::new(),
             machine: "pc-q35-7.2".into(),
             cpu_model: "Nehalem".into(),
             cpu_features: Vec::new(),
@@ -407,6 +410,9 @@ impl Fixture {
                 assert!(self.is_running() && !taken && disk.slot < self.domain().attached.slots);
                 self.domain().attached.disks.insert(disk.volume, disk.slot);
                 self.domain().attached.limit(disk);
+            }
+            Action::ChangeCd { drive, image, .. } => {
+                self.domain().attached.change_cd(*drive, image.as_deref())
             }
             Action::LimitDisk(_, disk) => {
                 assert!(self.domain().attached.disks.contains_key(&disk.volume), "it does not have it");

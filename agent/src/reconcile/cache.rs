@@ -1,6 +1,6 @@
 //! Evicts unused base images after a grace period, and keeps the others owned by the agent.
 //!
-//! Invariants: an image is never evicted while a desired volume refers to it, while it backs any volume file (including unknown and
+//! Invariants: an image is never evicted while a desired volume or CD drive refers to it, while it backs any volume file (including unknown and
 //! quarantined ones), or while a running domain has it open. If any file is unreadable or the hypervisor is unavailable, nothing is
 //! evicted.
 
@@ -45,7 +45,8 @@ impl CacheScan {
             }
         }
         let desired = ledger.volumes.values().filter_map(|record| record.volume.source.as_ref());
-        scan.used.extend(desired.map(|blob| host.images.file(blob)));
+        let cds = ledger.instances.values().flat_map(|record| record.instance.cds());
+        scan.used.extend(desired.chain(cds).map(|blob| host.images.file(blob)));
         let is_open = |file: &&PathBuf| {
             let name = file.file_name().and_then(|name| name.to_str()).unwrap_or_default();
             running.iter().any(|domain| domain.uses(name))

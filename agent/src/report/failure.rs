@@ -137,6 +137,7 @@ fn refusal_reason(action: &str) -> &'static str {
         "undefine" => "UndefineFailed",
         "grow a disk" => "VolumeGrowFailed",
         "attach a disk" | "detach a disk" | "limit a disk" => "VolumeChangeFailed",
+        "change a CD" => "CdChangeFailed",
         "take a snapshot" | "delete a snapshot" => "SnapshotFailed",
         _ => "PowerFailed",
     }

@@ -25,6 +25,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 mod attached;
+mod cd_drives;
 mod devices;
 mod digest;
 mod disks;
@@ -39,6 +40,7 @@ mod secrets;
 mod tests;
 
 pub use attached::AttachedDevices;
+pub use cd_drives::write_cd_drive;
 pub use disks::{disk_element, write_disk};
 pub(crate) use domain::NAMESPACE;
 pub use encrypted::{SplitDomain, split};
@@ -235,13 +237,18 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
         }
         nics.push(interface(nic)?);
     }
-    let input = |kind| Input { kind, bus: "ps2" };
+    let drives =
+        (0..).zip(&guest.cd_drives).map(|(drive, image)| cd_drives::cd_drive(drive, image.as_deref()));
+    // Graphical installers need absolute positions: over VNC, the pointer of a PS/2 mouse drifts away from the user's.
+    let tablet = (!guest.cd_drives.is_empty()).then_some(Input { kind: "tablet", bus: "usb" });
+    let ps2 = ["mouse", "keyboard"].map(|kind| Input { kind, bus: "ps2" });
     let highest_slot = taken.last().copied().unwrap_or_default();
     let gpu_ports = || RootPort::for_gpus(highest_slot).take(guest.gpus.len());
     Ok(Devices {
-        controller: controllers(RootPort::all(highest_slot).chain(gpu_ports())),
+        controller: controllers(RootPort::all(highest_slot).chain(gpu_ports()), tablet.is_some()),
         hostdev: gpus::host_devices(guest, gpu_ports()),
         disk: disks,
+        cd_drives: drives.collect::<Result<_, _>>()?,
         interface: nics,
         serial: Serial {
             kind: "unix",
@@ -254,7 +261,7 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
             kind: "unix",
             target: ChannelTarget { kind: "virtio", name: "org.qemu.guest_agent.0" },
         },
-        input: vec![input("mouse"), input("keyboard")],
+        input: ps2.into_iter().chain(tablet).collect(),
         // The socket is in libvirt's own directory: QEMU binds it itself, and its user may write nowhere else. Viewers get a file
         // descriptor from libvirt (virDomainOpenGraphicsFD).
         graphics: Graphics { kind: "vnc", listen: Listen { kind: "socket" } },
@@ -272,7 +279,7 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
     })
 }
 
-fn controllers(ports: impl Iterator<Item = RootPort>) -> Vec<Controller> {
+fn controllers(ports: impl Iterator<Item = RootPort>, has_usb: bool) -> Vec<Controller> {
     let bare =
         |kind, index, model| Controller { kind, index, model, hardware: None, target: None, address: None };
     let port = |port: RootPort| Controller {
@@ -282,7 +289,11 @@ fn controllers(ports: impl Iterator<Item = RootPort>) -> Vec<Controller> {
         address: Some(port.address()),
         ..bare("pci", Some(port.bus()), "pcie-root-port")
     };
-    [bare("usb", None, "none"), bare("pci", Some(0), "pcie-root")]
+    let usb = match has_usb {
+        true => Controller { address: Some(pci::usb_address()), ..bare("usb", Some(0), "qemu-xhci") },
+        false => bare("usb", None, "none"),
+    };
+    [usb, bare("pci", Some(0), "pcie-root")]
         .into_iter()
         .chain(ports.map(port))
         .chain([Controller {

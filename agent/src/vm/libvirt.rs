@@ -25,6 +25,7 @@ use handle::DomainHandle;
 use link::LibvirtLink;
 use std::collections::BTreeSet;
 use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::time::{Duration, Instant};
 use supervisor::LinkSupervisor;
 use tokio::sync::watch;
@@ -329,6 +330,14 @@ impl Hypervisor for Libvirt {
         self.call_domain("limit a disk", uuid, Ok(()), move |domain| {
             let name = target_name(listing::slot_of(domain, disk.volume)?);
             limits::set(domain, &name, disk.limits).or_else(|error| unless_exiting(domain, error))
+        })
+    }
+
+    fn change_cd(&self, uuid: Uuid, drive: u8, image: Option<&Path>) -> Result<(), HypervisorError> {
+        let xml = definition::write_cd_drive(drive, image);
+        self.call_domain("change a CD", uuid, Ok(()), move |domain| {
+            let flags = sys::VIR_DOMAIN_AFFECT_LIVE | sys::VIR_DOMAIN_DEVICE_MODIFY_FORCE;
+            domain.update_device_flags(&xml?, flags).map(drop).or_else(|error| unless_exiting(domain, error))
         })
     }
 

@@ -27,7 +27,7 @@ use guest_hardware::GuestHardware;
 pub use host_shutdown::HostShutdown;
 use std::collections::BTreeSet;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
 /// The operations that the agent needs from a hypervisor. Every call is idempotent, so it can be repeated after a crash.
@@ -90,6 +90,8 @@ pub trait Hypervisor: Send + Sync + 'static {
     fn detach_disk(&self, uuid: Uuid, volume: Uuid) -> Result<(), HypervisorError>;
     /// Applies a disk's I/O limits to a running guest.
     fn limit_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError>;
+    /// Replaces or ejects the CD in a drive of a running guest, even if the guest has locked the tray.
+    fn change_cd(&self, uuid: Uuid, drive: u8, image: Option<&Path>) -> Result<(), HypervisorError>;
     /// Hot-plugs a NIC into a running guest, with its link down. Its tap appears in the host's network namespace.
     fn attach_nic(&self, uuid: Uuid, nic: &GuestNic) -> Result<(), HypervisorError>;
     /// Brings up the link of a running guest's NIC. Does nothing if it is up.
@@ -239,6 +241,8 @@ pub struct Guest {
     pub nics: Vec<GuestNic>,
     /// The host's devices that are passed through, at most 8. Only the definition from which a guest starts has any.
     pub gpus: Vec<GuestGpu>,
+    /// The raw image in each SATA CD drive; `None` for an empty one. A guest with a drive also has a USB tablet.
+    pub cd_drives: Vec<Option<PathBuf>>,
     /// The NoCloud seed, read-only.
     pub seed: PathBuf,
     /// Directory, for libvirt to write, of this guest's serial log (`serial.log`), serial socket (`serial.sock`) and

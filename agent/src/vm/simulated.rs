@@ -16,6 +16,7 @@ use crate::keys::VolumeKey;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
@@ -311,6 +312,10 @@ impl Hypervisor for SimulatedHypervisor {
 
     fn limit_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError> {
         self.change_devices(uuid, |attached| attached.limit(disk))
+    }
+
+    fn change_cd(&self, uuid: Uuid, drive: u8, image: Option<&Path>) -> Result<(), HypervisorError> {
+        self.change_devices(uuid, |attached| attached.change_cd(drive, image))
     }
 
     fn attach_nic(&self, uuid: Uuid, nic: &GuestNic) -> Result<(), HypervisorError> {

@@ -239,6 +239,7 @@ impl DesiredGuest {
         let volumes = vec![volume(Some(blob.clone())), Volume { pool, ..volume(None) }];
         let hardware = Hardware {
             gpus: None,
+            cd_drives: Vec::new(),
             machine: "pc-q35-7.2".into(),
             cpu_model: "qemu64".into(),
             cpu_features: Vec::new(),

@@ -14,6 +14,7 @@ use crate::{StringMap, Urn};
 #[non_exhaustive]
 pub struct Launch {
     /// Name of the image to boot. The tenant's images take precedence over shared ones; `public/NAME` selects a shared one.
+    /// An ISO image is attached as a CD, and the boot volume is blank.
     pub image: Option<String>,
     /// Name of an existing volume to boot from.
     pub boot_volume: Option<String>,

@@ -28,6 +28,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "reinitialize",
             "upgrade-hardware",
             "set-failover",
+            "cd",
             "remove",
             "grow",
             "net",

@@ -15,8 +15,9 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use clap::{Subcommand, ValueEnum};
+use rempart_api::cd::{IMAGE_TYPE, ISO};
 use rempart_api::{Kind, ResourceView, Urn};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::args::WaitOptions;
 use crate::commands::launch::storage_sku;
@@ -36,7 +37,7 @@ pub(crate) use file::{DiskFile, SourceFile};
 /// Subcommands of `image`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create an image from a disk file
+    /// Create an image from a disk file or an ISO file
     Upload(Upload),
     /// Download an image from a distribution or a URL, or refresh one
     Pull(pull::Pull),
@@ -51,12 +52,13 @@ pub(crate) enum Command {
 Examples: rempart image upload debian.qcow2 --name debian
           rempart image upload disk.img --format raw --name tiny --boot bios --initializer none
           rempart image upload appliance.ova --name appliance --boot bios
+          rempart image upload debian-netinst.iso --name debian-installer
 
 Decompresses .xz, .gz and .zst. Converts VMDK, VHD, VHDX, VDI and OVA if qemu-img is installed. Repeat the
 command to resume after an interruption. Operators share an image with all tenants by passing -t public -w
 images.")]
 pub(crate) struct Upload {
-    /// Disk file: raw, qcow2, or a format that can be converted
+    /// File: raw, qcow2, ISO, or a format that can be converted
     file: PathBuf,
     /// Name of the image
     #[arg(long, value_parser = argument::target)]
@@ -245,6 +247,9 @@ async fn create_image(
         "initializer": word(&upload.initializer),
     });
     let mut body = json!({ "annotations": { DIGEST_ANNOTATION: digest }, "spec": spec });
+    if disk.is_iso {
+        mark_as_iso(&mut body);
+    }
     if let Some(name) = &upload.login_name {
         body["annotations"][login::ANNOTATION] = json!(name);
     }
@@ -259,6 +264,12 @@ async fn create_image(
         exists_with_digest(session, image, digest).await?;
     }
     Ok(())
+}
+
+/// Makes `body` that of an ISO image, whose installer configures the guest.
+fn mark_as_iso(body: &mut Value) {
+    body["annotations"][IMAGE_TYPE] = json!(ISO);
+    body["spec"]["initializer"] = json!("none");
 }
 
 /// Creates the upload volume, and returns `true` if it did not exist. A volume from an earlier attempt may be too small.

@@ -3,6 +3,7 @@
 //! Invariants: the plan is printed and checked before anything is created; existing resources are never changed; an interrupted
 //! import resumes with the same command; everything that cannot be kept is listed.
 
+mod cd;
 mod dangling;
 mod directory;
 mod domain;

@@ -10,6 +10,7 @@ mod user_data;
 
 use std::path::PathBuf;
 
+use rempart_api::cd::CD;
 use rempart_api::compute::PowerState;
 use rempart_api::workflow::{
     ChangeAction, DataVolume, DataVolumes, Delete, Launch, NETWORK_OWNER_ANNOTATION, Plan, Workflow,
@@ -100,7 +101,7 @@ pub(crate) struct Run {
 #[derive(Debug, clap::Args)]
 #[group(multiple = false)]
 struct BootSource {
-    /// Image to boot; the tenant's images take precedence over shared ones
+    /// Image to boot, or ISO image to install from; the tenant's images take precedence over shared ones
     #[arg(long, value_parser = argument::target)]
     #[arg(required_unless_present_any = ["boot_volume", "snapshot", "backup"])]
     image: Option<String>,
@@ -163,7 +164,12 @@ pub(crate) async fn run(session: &Session<'_>, run: &Run, files: GuestFiles) -> 
         session.screen.note(&format!("Using SKU {}, the default; override it with --sku.", sku.name()));
     }
     if !run.no_start && !run.wait_options.no_wait {
-        session.screen.note(&login_hint(&run.name, &view.spec, run.source.image.is_some()));
+        let has_cd =
+            view.extensions.as_ref().and_then(|all| all.get(CD)).is_some_and(|image| !image.is_empty());
+        session.screen.note(&match has_cd {
+            true => installation_hint(&run.name),
+            false => login_hint(&run.name, &view.spec, run.source.image.is_some()),
+        });
     }
     addresses::add_for_table(session, Kind::Instance, std::slice::from_mut(&mut view)).await;
     output::one(session.screen, Kind::Instance, &view)
@@ -219,6 +225,13 @@ pub(crate) fn move_mark(body: &mut Value, from: &str, to: &str) {
     if let Some(mark) = mark.filter(|mark| *mark == from) {
         *mark = json!(to);
     }
+}
+
+fn installation_hint(name: &str) -> String {
+    format!(
+        "The instance is running. Install its system on the graphical console: rempart web, or rempart console {name} \
+         --vnc-socket PATH. Afterwards: rempart cd eject {name}"
+    )
 }
 
 /// Returns advice on logging in. A disk that is not fresh from an image has its own credentials.

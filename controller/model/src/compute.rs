@@ -1,6 +1,7 @@
 //! Instances: their rules, power, devices and hardware, and the changes that need a stopped guest.
 
 mod actions;
+mod cd;
 pub(crate) mod desired;
 mod devices;
 pub(crate) mod explain;

@@ -146,6 +146,15 @@ pub fn limit_seconds(state: &State, object: &Object, step: Step) -> u64 {
             .map(|(_, volume)| content_bytes(volume))
             .sum(),
         (Step::MakingBackup | Step::VerifyingBackup, Detail::Backup(backup)) => backup.size_gb() << 30,
+        // The host may have to download the CD first.
+        (
+            Step::DefiningGuest
+            | Step::ChangingGuest
+            | Step::StartingGuest
+            | Step::RestartingGuest
+            | Step::ReturningGuest,
+            _,
+        ) => cd_bytes(object),
         (Step::CopyingVolume, Detail::Image(image)) => u64::from(image.size_gb) << 30,
         (Step::Transferring, Detail::Migration(migration)) => {
             let size_mib = |member: &Object| match (&member.spec, &member.detail) {
@@ -153,11 +162,15 @@ pub fn limit_seconds(state: &State, object: &Object, step: Step) -> u64 {
                 (_, Detail::Instance(instance)) => instance.largest_size().unwrap_or_default().1,
                 _ => 0,
             };
-            state.members_of(migration).map(|member| size_mib(member) << 20).sum()
+            state.members_of(migration).map(|member| (size_mib(member) << 20) + cd_bytes(member)).sum()
         }
         _ => 0,
     };
     info.limit_s + bytes.div_ceil(1 << 30) * info.per_gib_s
+}
+
+fn cd_bytes(instance: &Object) -> u64 {
+    instance.cd().map_or(0, |cd| cd.size_bytes)
 }
 
 fn content_bytes(volume: &VolumeDetail) -> u64 {

@@ -31,12 +31,14 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// Timeout for catching up with the leader, after which a removal is postponed.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) const KINDS_WITH_CONTENT: [Kind; 3] = [Kind::Model, Kind::Image, Kind::BlockStorage];
+pub(super) const KINDS_WITH_CONTENT: [Kind; 4] =
+    [Kind::Model, Kind::Image, Kind::BlockStorage, Kind::Instance];
 
 /// Returns the blob that an object references, if any.
 pub(super) fn content(detail: &Detail) -> Option<&BlobSpec> {
     match detail {
         Detail::Volume(volume) => volume.content.as_deref(),
+        Detail::Instance(instance) => instance.cd.as_deref(),
         Detail::Image(image) => image.content.as_deref(),
         Detail::Model(model) => match &**model {
             ModelDetail::Stored(stored) => Some(&stored.content),

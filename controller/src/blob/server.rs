@@ -9,7 +9,6 @@ use bytes::Bytes;
 use futures::Stream;
 use rempart_api::storage::{BlobFormat, BlobSpec};
 use rempart_identity::{Identity, identity, require_controller, require_host};
-use rempart_model::Detail;
 use rempart_proto::blob::v1 as wire;
 use rempart_proto::blob::v1::blobs_server::Blobs as BlobsRpc;
 use tokio::sync::mpsc;
@@ -58,11 +57,13 @@ pub(super) fn from_wire(blob: Option<wire::Blob>) -> Result<(BlobName, BlobSpec)
 }
 
 impl Blobs {
-    /// Returns whether a volume on `host` is based on the blob, according to the local State.
+    /// Returns whether a volume or a CD drive on `host` uses the blob, according to the local State.
     fn is_of_host(&self, host: &str, blob: &BlobSpec) -> bool {
-        self.inner.replica.state().on_host(host).any(
-            |object| matches!(&object.detail, Detail::Volume(volume) if volume.content.as_deref() == Some(blob)),
-        )
+        self.inner
+            .replica
+            .state()
+            .on_host(host)
+            .any(|object| super::reconciler::content(&object.detail) == Some(blob))
     }
 }
 
@@ -126,7 +127,7 @@ impl BlobsRpc for Blobs {
             && !self.is_of_host(host, &blob)
         {
             return Err(Status::permission_denied(format!(
-                "no volume bound to host {host} is based on this blob"
+                "no volume or CD drive on host {host} uses this blob"
             )));
         }
         if !self.holds(&blob) {

@@ -264,14 +264,9 @@ pub(super) fn volume(volume: DesiredVolume, key: Option<[u8; 32]>) -> proto::Vol
             customer_key: volume.customer_key,
             size_bytes: volume.size_bytes,
         }),
-        source: volume.content.map(|blob| proto::Blob {
-            sha256: blob.sha256.clone(),
-            format: volume
-                .encrypted_content
-                .map_or(image_format(blob.format), |_| proto::ImageFormat::Luks)
-                .into(),
-            size_bytes: blob.size_bytes,
-            virtual_size_bytes: blob.virtual_size_bytes,
+        source: volume.content.map(|content| match volume.encrypted_content {
+            Some(_) => proto::Blob { format: proto::ImageFormat::Luks.into(), ..blob(&content) },
+            None => blob(&content),
         }),
         request_id: uid_or_empty(volume.request_id),
         capture_image_uid: uid_or_empty(volume.capture),
@@ -294,6 +289,15 @@ pub(super) fn volume(volume: DesiredVolume, key: Option<[u8; 32]>) -> proto::Vol
             iops: limits.iops,
             bytes_per_second: u64::from(limits.bandwidth_mb.unwrap_or_default()) << 20,
         }),
+    }
+}
+
+fn blob(content: &BlobSpec) -> proto::Blob {
+    proto::Blob {
+        sha256: content.sha256.clone(),
+        format: image_format(content.format).into(),
+        size_bytes: content.size_bytes,
+        virtual_size_bytes: content.virtual_size_bytes,
     }
 }
 
@@ -332,6 +336,11 @@ pub(super) fn instance(instance: DesiredInstance) -> proto::Instance {
                 })
                 .collect(),
             nics: instance.nics.iter().map(nic).collect(),
+            cd_drives: instance
+                .cd_drives
+                .iter()
+                .map(|cd| proto::CdDrive { image: cd.as_deref().map(blob) })
+                .collect(),
             gpus: hardware.gpus.map(|gpus| proto::GuestGpus { model: gpus.model, count: gpus.count }),
         }),
         seed: Some(proto::Seed {

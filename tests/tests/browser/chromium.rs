@@ -200,6 +200,15 @@ impl Browser {
         self.run(script, json!([field, text])).await.expect("it can be filled in");
     }
 
+    /// Selects a local file in the field with this label.
+    pub(crate) async fn select_file(&self, label: &str, path: &Path) {
+        let field = self.find("field", label).await;
+        // WebDriver represents an element as an object whose only value is its id.
+        let id = field.as_object().and_then(|field| field.values().next()?.as_str()).expect("an element");
+        let keys = json!({ "text": path.canonicalize().expect("the file exists") });
+        self.send_command(&format!("/element/{id}/value"), &keys).await.expect("the file is selected");
+    }
+
     /// Selects a PEM file in the dialog's file field at `position`.
     pub(crate) async fn select_pem(&self, position: usize, label: &str, der: &[u8]) {
         let pem = format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(der));

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 mod accessibility;
 mod backups;
 mod balancers;
+mod cd;
 mod certificates;
 pub(crate) mod chromium;
 mod connection;
@@ -31,6 +32,12 @@ mod side_effects;
 mod workflows;
 
 use chromium::{Browser, run_web_script};
+
+/// A script that returns whether the graphical console shows anything.
+const SCREEN_IS_LIT: &str = "const screen = document.querySelector('.viewport canvas');
+    if (!screen?.width) return 'no picture';
+    const { data } = screen.getContext('2d').getImageData(0, 0, screen.width, screen.height);
+    return data.some((value, at) => at % 4 < 3 && value > 100)";
 
 struct Fixture {
     lab: Lab,
@@ -257,11 +264,7 @@ async fn instance_is_created_and_serial_console_works(fixture: &Fixture) {
 /// Checks that the guest's screen shows the firmware's output.
 async fn graphical_console_shows_the_guest(fixture: &Fixture) {
     fixture.go("/t/acme/w/w/instances/web-1/screen").await;
-    let lit = "const screen = document.querySelector('.viewport canvas');
-        if (!screen?.width) return 'no picture';
-        const { data } = screen.getContext('2d').getImageData(0, 0, screen.width, screen.height);
-        return data.some((value, at) => at % 4 < 3 && value > 100)";
-    fixture.browser.wait_until("the guest's screen", lit).await;
+    fixture.browser.wait_until("the guest's screen", SCREEN_IS_LIT).await;
 }
 
 async fn a_volume_is_attached(fixture: &Fixture) {

@@ -133,7 +133,8 @@ fn class(operation: &Operation) -> Option<AccessClass> {
             "rempart.workflow",
             true,
             "instances",
-            "/launch" | "/restore" | "/resize" | "/rebuild" | "/attach-nic" | "/detach-nic",
+            "/launch" | "/restore" | "/resize" | "/rebuild" | "/attach-nic" | "/detach-nic" | "/attach-cd"
+            | "/eject-cd",
         )
         | ("rempart.workflow", true, "networks", "/create-network" | "/edit-routes")
         | ("rempart.workflow", true, "internet-nat-gateway-instances", "/create-nat-gateway")

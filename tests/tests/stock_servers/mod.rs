@@ -6,6 +6,7 @@
 mod backups;
 mod balancer;
 mod booted;
+mod cd;
 mod ceph;
 pub(crate) mod emulator;
 mod endpoint;
@@ -118,6 +119,15 @@ async fn routers_work_on_stock_kernels() {
 async fn backups_track_changes_under_kvm_and_apparmor() {
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     backups::check(&servers).await;
+    assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "two emulated servers with a guest, for 20 minutes: make soak PART=stock-cd"]
+async fn cd_is_booted_changed_and_migrated_under_kvm_and_apparmor() {
+    let installer = rempart_tests::installer_image().expect("the installer");
+    let Some(servers) = StockServers::start(["host", "host"]).await else { return };
+    cd::check(&servers, &installer).await;
     assert_no_denials(&servers);
 }
 

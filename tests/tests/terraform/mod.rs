@@ -2,6 +2,7 @@
 
 mod attachments;
 mod balancers;
+mod cd;
 pub(crate) mod client;
 mod crashes;
 pub(crate) mod driver;

@@ -146,6 +146,17 @@ async fn a_download_from_a_url_is_verified_or_leaves_nothing() {
     }
     let imported = json_of(&fixture, "get image i");
     assert_eq!((&imported["status"]["state"], &imported["spec"]["source"]), (&json!("active"), &Value::Null));
+
+    for (name, file, option, is_iso) in
+        [("a", "cd.ISO", "", true), ("b", "cd", "--iso", true), ("c", "cd.iso", "--format raw", false)]
+    {
+        mirror.put(file, &raw);
+        let image = json_of(
+            &fixture,
+            &format!("image pull {}/{file} --name {name} --checksum {digest} {option}", mirror.url),
+        );
+        assert_eq!(image["annotations"]["rempart.image.type"] == "iso", is_iso, "{image}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

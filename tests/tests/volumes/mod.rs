@@ -2,6 +2,7 @@
 //! crash.
 
 mod backups;
+pub(crate) mod cd;
 mod ceph;
 mod customer_key;
 mod encryption;

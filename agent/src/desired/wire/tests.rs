@@ -46,6 +46,7 @@ fn valid_message() -> wire::Desired {
             presence: wire::Presence::Present.into(),
             hardware: Some(wire::Hardware {
                 gpus: None,
+                cd_drives: Vec::new(),
                 machine: "pc-q35-7.2".into(),
                 cpu_model: "Nehalem".into(),
                 cpu_features: Vec::new(),

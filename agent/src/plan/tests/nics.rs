@@ -135,9 +135,7 @@ fn event() -> impl Strategy<Value = Event> {
 
 fn desired_devices(fixture: &Fixture) -> AttachedDevices {
     let record = &fixture.ledger.instances[&INSTANCE];
-    AttachedDevices::from_guest(
-        &guest(&fixture.host.data, &fixture.ledger, record, &BTreeMap::new()).unwrap(),
-    )
+    AttachedDevices::from_guest(&guest(&fixture.host, &fixture.ledger, record, &BTreeMap::new()).unwrap())
 }
 
 fn slots(devices: &AttachedDevices) -> BTreeSet<u32> {

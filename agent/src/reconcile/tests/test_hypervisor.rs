@@ -7,6 +7,7 @@ use crate::vm::{
     OffCause, RunningDomain,
 };
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use tokio::sync::watch;
@@ -184,6 +185,10 @@ impl Hypervisor for TestHypervisor {
 
     fn limit_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError> {
         self.simulated.limit_disk(uuid, disk)
+    }
+
+    fn change_cd(&self, uuid: Uuid, drive: u8, image: Option<&Path>) -> Result<(), HypervisorError> {
+        self.simulated.change_cd(uuid, drive, image)
     }
 
     fn attach_nic(&self, uuid: Uuid, nic: &GuestNic) -> Result<(), HypervisorError> {

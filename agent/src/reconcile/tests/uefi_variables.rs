@@ -18,7 +18,7 @@ async fn clone_gets_the_variables_as_of_its_snapshot() {
     run(Action::CreateRunDir(INSTANCE));
     std::fs::write(data.seed_file(INSTANCE), "").unwrap();
     run(Action::Define(
-        plan::guest(data, &ledger, &ledger.instances[&INSTANCE], &Default::default()).unwrap(),
+        plan::guest(&executor.host, &ledger, &ledger.instances[&INSTANCE], &Default::default()).unwrap(),
     ));
 
     let [snapshot, clone, of_clone] = [1, 2, 3].map(Uuid::from_u128);

@@ -93,8 +93,7 @@ async fn panic_fails_only_its_object() {
     let (workers, mut ended) = workers(&core.executor);
     // The hypervisor on stage insists on disks.
     let guest =
-        crate::plan::guest(&core.executor.host.data, &Default::default(), &record(), &Default::default())
-            .unwrap();
+        crate::plan::guest(&core.executor.host, &Default::default(), &record(), &Default::default()).unwrap();
     workers.submit(sequence(INSTANCE.as_u128(), Action::Define(guest)));
     let SequenceOutcome { outcomes, .. } = ended.recv().await.unwrap();
     let [(object, Some(Err(ActionError::Panicked(why))))] = &outcomes[..] else { panic!("{outcomes:?}") };

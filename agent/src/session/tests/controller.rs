@@ -213,6 +213,7 @@ impl FaultyLink {
 pub(super) fn desired(generation: u64, on: bool) -> wire::Desired {
     let hardware = wire::Hardware {
         gpus: None,
+        cd_drives: Vec::new(),
         machine: "pc-q35-7.2".into(),
         cpu_model: "Nehalem".into(),
         cpu_features: Vec::new(),

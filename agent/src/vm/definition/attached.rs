@@ -2,13 +2,14 @@
 //!
 //! For a running guest this is the live state: a disk stays listed until the guest completes its hot-unplug.
 
-use super::pci;
+use super::{cd_drives, pci};
 use crate::desired::VolumeLimits;
 use crate::disk::source::volume_of_rbd_image;
 use crate::layout::volume_of_file;
 use crate::vm::{Guest, GuestDisk, GuestNic};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
 /// The attachable devices of a domain.
@@ -22,6 +23,8 @@ pub struct AttachedDevices {
     pub overlaid: BTreeSet<Uuid>,
     /// I/O limits of the disks that have any.
     pub limits: BTreeMap<Uuid, VolumeLimits>,
+    /// The image in each CD drive, even if the guest has opened its tray. Drives cannot be hot-plugged.
+    pub cd_drives: Vec<Option<PathBuf>>,
     /// Taps of its network interfaces.
     pub taps: BTreeSet<String>,
     /// Taps of the interfaces whose link is down, because their hot-plug is incomplete.
@@ -42,6 +45,7 @@ impl AttachedDevices {
             foreign_disks: BTreeSet::new(),
             overlaid: BTreeSet::new(),
             limits: limited.map(|disk| (disk.volume, disk.limits)).collect(),
+            cd_drives: guest.cd_drives.clone(),
             taps: guest.nics.iter().map(|nic| nic.tap.clone()).collect(),
             links_down: BTreeSet::new(),
             nic_slots: guest.nics.iter().map(|nic| nic.slot).collect(),
@@ -54,6 +58,13 @@ impl AttachedDevices {
         match disk.limits.is_unlimited() {
             true => _ = self.limits.remove(&disk.volume),
             false => _ = self.limits.insert(disk.volume, disk.limits),
+        }
+    }
+
+    /// Records the new content of a CD drive.
+    pub(crate) fn change_cd(&mut self, drive: u8, image: Option<&Path>) {
+        if let Some(content) = self.cd_drives.get_mut(usize::from(drive)) {
+            *content = image.map(Path::to_owned);
         }
     }
 
@@ -70,8 +81,12 @@ impl AttachedDevices {
         let devices: Devices = devices_of(document)?;
         let slot = |address: Option<Address>| pci::slot_of_bus(hexadecimal(&address?.bus?)?);
         let (mut disks, mut overlaid, mut limits) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
-        let mut foreign_disks = BTreeSet::new();
+        let (mut foreign_disks, mut cd_drives) = (BTreeSet::new(), Vec::new());
         for disk in devices.disk {
+            if disk.serial.is_some_and(|serial| serial.starts_with(cd_drives::SERIAL_PREFIX)) {
+                cd_drives.push(disk.source.and_then(|source| source.file).map(PathBuf::from));
+                continue;
+            }
             let Some(slot) = slot(disk.address) else { continue };
             let Some((volume, is_overlay)) = disk.source.and_then(Source::volume) else {
                 foreign_disks.insert(slot);
@@ -104,6 +119,7 @@ impl AttachedDevices {
             foreign_disks,
             overlaid,
             limits,
+            cd_drives,
             taps,
             links_down,
             nic_slots,
@@ -136,6 +152,7 @@ struct Disk {
     source: Option<Source>,
     address: Option<Address>,
     iotune: Option<IoTune>,
+    serial: Option<String>,
 }
 
 #[derive(Deserialize, Default)]

@@ -1,5 +1,6 @@
 //! The `<devices>` half of libvirt's domain document: data only, like [`super::domain`].
 
+use super::cd_drives::CdDrive;
 use super::disks::Disk;
 use super::domain::State;
 use super::gpus::HostDevice;
@@ -10,6 +11,8 @@ use serde::Serialize;
 pub(super) struct Devices<'a> {
     pub(super) controller: Vec<Controller>,
     pub(super) disk: Vec<Disk<'a>>,
+    #[serde(rename = "disk", skip_serializing_if = "Vec::is_empty")]
+    pub(super) cd_drives: Vec<CdDrive<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) interface: Vec<Interface<'a>>,
     pub(super) serial: Serial,

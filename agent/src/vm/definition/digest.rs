@@ -28,6 +28,7 @@ impl Guest {
             disks,
             nics,
             gpus,
+            cd_drives,
             seed,
             run_dir,
         } = self;
@@ -69,6 +70,9 @@ impl Guest {
         for GuestGpu { functions, bar_bytes } in gpus {
             let functions: Vec<_> = functions.iter().map(ToString::to_string).collect();
             fields.text("GPU").text(&functions.join(",")).number(*bar_bytes);
+        }
+        for image in cd_drives {
+            fields.text("CD drive").path(image.as_deref().unwrap_or(Path::new("")));
         }
         fields.finish()
     }

@@ -5,6 +5,9 @@
 
 use super::SEED_SERIAL;
 
+/// The boot order of the first CD drive, if the guest has one.
+const SECOND_TO_BOOT: &str = "<boot order='2'/>";
+
 /// A guest's XML, split into its encrypted disks and the rest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SplitDomain {
@@ -29,10 +32,10 @@ pub fn split(document: &str) -> SplitDomain {
         rest = &rest[end..];
     }
     parted.document.push_str(rest);
-    if !parted.encrypted.is_empty() {
+    if !parted.encrypted.is_empty() && !parted.document.contains(SECOND_TO_BOOT) {
         // Unless some disk has a boot order, libvirt refuses to hot-plug a disk that has one.
         let seed = format!("<serial>{SEED_SERIAL}</serial>");
-        parted.document = parted.document.replacen(&seed, &format!("{seed}<boot order='2'/>"), 1);
+        parted.document = parted.document.replacen(&seed, &format!("{seed}{SECOND_TO_BOOT}"), 1);
     }
     parted
 }

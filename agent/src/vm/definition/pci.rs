@@ -10,6 +10,7 @@
 //!         0e.0-7  root ports of GPUs
 //!         1a.0-2  root ports of the system: seed, rng, balloon
 //!         1b      virtio-serial, for the guest agent
+//!         1c      USB, in a guest with a tablet
 //!         0f-19   free; for system ports to come
 //!         1f      LPC bridge, SATA, SMBus            (q35's own)
 //! ```
@@ -122,6 +123,11 @@ pub(super) fn ports_of(highest: u32) -> u32 {
 /// Address of the controller that carries the guest agent's channel. It has no port: that would renumber the buses of running guests.
 pub(super) fn channel_address() -> PciAddress {
     PciAddress::new(0, 0x1b, 0, None)
+}
+
+/// Address of the USB controller.
+pub(super) fn usb_address() -> PciAddress {
+    PciAddress::new(0, 0x1c, 0, None)
 }
 
 /// Address of the VGA adapter.

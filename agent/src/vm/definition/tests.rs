@@ -108,7 +108,8 @@ pub(super) fn guest(firmware: Firmware) -> Guest {
             GuestDisk { serial: "data".into(), ..file_disk("/var/lib/rempart/volumes/data.qcow2", 9) },
         ],
         nics: vec![],
-        gpus: vec![],
+        gpus: Vec::new(),
+        cd_drives: Vec::new(),
         seed: "/var/lib/rempart/seeds/a.img".into(),
         run_dir: "/run/rempart/guests/a".into(),
     }

@@ -4,6 +4,7 @@ use crate::vm::Firmware;
 fn guest(uuid: Uuid) -> Guest {
     Guest {
         gpus: Vec::new(),
+        cd_drives: Vec::new(),
         uuid,
         machine: "pc-q35-7.2".into(),
         cpu_model: "qemu64".into(),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use rempart_api::portability::FIRMWARE;
 use rempart_api::{Kind, ResourceView, Timestamp, Urn};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
@@ -161,7 +162,8 @@ impl Exporter<'_> {
             return Ok(firmware.clone());
         }
         let view = resources.get(volume).copied();
-        if let Some(boot_mode) = view.and_then(|view| view.annotations.as_ref()?.get(BOOT)) {
+        let declared = view.and_then(|view| view.extensions.as_ref()?.get(FIRMWARE));
+        if let Some(boot_mode) = view.and_then(|view| view.annotations.as_ref()?.get(BOOT)).or(declared) {
             return Ok(boot_mode.clone());
         }
         let image = view.and_then(|view| referred(&view.spec["sourceImageRef"], Kind::Image, volume));

@@ -60,7 +60,7 @@ const WEB_PAGE: Content = Content::Other(
 const ARCHIVE: Content = Content::Other("an archive", "Extract it and pass the disk file");
 
 /// File signatures: offset, magic bytes, and the format that they identify.
-const SIGNATURES: [(usize, &[u8], Content); 19] = [
+const SIGNATURES: [(usize, &[u8], Content); 20] = [
     (0, b"KDMV", VMDK),
     (0, b"COWD", SPLIT_VMDK),
     (0, b"# Disk DescriptorFile", SPLIT_VMDK),
@@ -80,6 +80,8 @@ const SIGNATURES: [(usize, &[u8], Content); 19] = [
     (0, b"<!doctype", WEB_PAGE),
     (0, b"<html", WEB_PAGE),
     (0x8001, b"CD001", Content::Cd),
+    // A DVD with only a UDF file system.
+    (0x8001, b"BEA01", Content::Cd),
 ];
 
 /// Signature in the footer of a fixed-size VHD.

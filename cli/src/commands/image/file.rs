@@ -52,6 +52,8 @@ pub(crate) struct SourceFile {
 enum SourceDisk {
     /// Needs no conversion.
     Plain(FileFormat),
+    /// The image of a CD or DVD, which is uploaded as a raw file.
+    Iso,
     /// Needs conversion, and may be inside an archive.
     Foreign(ForeignFormat, Option<ArchiveMember>),
 }
@@ -61,6 +63,7 @@ enum SourceDisk {
 pub(crate) struct DiskFile {
     pub(super) path: PathBuf,
     pub(super) format: FileFormat,
+    pub(super) is_iso: bool,
     /// Size of the file.
     pub(super) size_bytes: u64,
     /// Size of the disk as the guest sees it.
@@ -106,6 +109,10 @@ impl SourceFile {
                 .next(convert::manual_instructions(foreign, path)));
             }
             Content::Foreign(foreign) => SourceDisk::Foreign(foreign, None),
+            // A hybrid ISO image is also a valid disk, so an explicit format takes precedence.
+            Content::Cd if stated.or(format_from_extension(path, packing.is_some())).is_none() => {
+                SourceDisk::Iso
+            }
             plain => SourceDisk::Plain(detect_format(screen, path, stated, (&plain, packing.is_some()))?),
         };
         if let SourceDisk::Foreign(foreign, _) = &disk {
@@ -151,6 +158,7 @@ impl SourceFile {
         }
         let format = match &self.disk {
             SourceDisk::Plain(format) => *format,
+            SourceDisk::Iso => FileFormat::Raw,
             SourceDisk::Foreign(foreign, member) => {
                 let converted = temporary_file()?.into_temp_path();
                 convert::convert(screen, &path, (*foreign, member.as_ref()), &converted).await?;
@@ -170,7 +178,8 @@ impl SourceFile {
             let why = format!("the disk in {} has a size of 0 bytes", self.path.display());
             return Err(Failure::usage(why).next("Create or export the file again"));
         }
-        Ok(DiskFile { path, format, size_bytes, virtual_size_bytes, _temp_file: temp_file })
+        let is_iso = self.disk == SourceDisk::Iso;
+        Ok(DiskFile { path, format, is_iso, size_bytes, virtual_size_bytes, _temp_file: temp_file })
     }
 
     async fn decompress(&self, screen: &Screen, packing: CompressionFormat) -> Result<TempPath> {
@@ -245,19 +254,16 @@ fn detect_format(
         }
         (Some(format), _) => {
             if stated.is_none() {
-                screen.note(&format!("Using format {}, from the file extension; override it with --format.", format.name()));
+                screen.note(&format!(
+                    "Using format {}, from the file extension; override it with --format.",
+                    format.name()
+                ));
             }
             Ok(format)
         }
         (None, true) => {
             screen.note("Using format qcow2, from the file header.");
             Ok(FileFormat::Qcow2)
-        }
-        (None, false) if *content == Content::Cd => {
-            Err(Failure::usage(format!("{} is a CD image (ISO 9660)", path.display())).next(
-                "Instances have no CD drive: use the distribution's cloud image (qcow2, raw or img). To use this file as the \
-                 disk anyway, pass --format raw",
-            ))
         }
         (None, false) if packed || *content == Content::Bootable => {
             screen.note("Using format raw, from the file content; override it with --format.");

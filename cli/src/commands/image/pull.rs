@@ -9,7 +9,7 @@ use rempart_api::{Kind, Phase, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use super::file::FileFormat;
-use super::{Arch, Boot, Initializer, word};
+use super::{Arch, Boot, Initializer, mark_as_iso, word};
 use crate::args::WaitOptions;
 use crate::commands::change::{modify, modify_if_different};
 use crate::commands::ssh::login;
@@ -41,6 +41,9 @@ pub(crate) struct Pull {
     /// Format of the disk (default: raw if the URL ends in .raw, before any .gz, .xz or .zst; or else qcow2)
     #[arg(long)]
     format: Option<FileFormat>,
+    /// The file is an ISO image (default: if the URL ends in .iso, and --format is not given)
+    #[arg(long, conflicts_with = "format")]
+    iso: bool,
     /// CPU architecture of the guest (default: amd64)
     #[arg(long)]
     arch: Option<Arch>,
@@ -74,6 +77,10 @@ enum Refresh {
 impl Pull {
     /// Writes the options that were given into the body of an image.
     fn override_in(&self, body: &mut Value) {
+        if self.iso {
+            mark_as_iso(body);
+            body["spec"]["source"]["format"] = json!("raw");
+        }
         let (spec, source) = (["spec"].as_slice(), ["spec", "source"].as_slice());
         for (path, key, value) in [
             (source, "checksum", self.checksum.clone()),
@@ -103,13 +110,20 @@ impl Pull {
                     .next("Pass --checksum with the file's SHA-256, or with the URL of its checksum file")
             })?;
             let path = self.source.split('?').next().unwrap_or_default().to_lowercase();
-            let is_raw =
-                [".raw", ".raw.gz", ".raw.xz", ".raw.zst"].iter().any(|ending| path.ends_with(ending));
+            let path =
+                [".gz", ".xz", ".zst"].iter().find_map(|ending| path.strip_suffix(ending)).unwrap_or(&path);
+            let extension = path.rsplit('.').next();
+            let is_iso = extension == Some("iso") && self.format.is_none();
+            let is_raw = is_iso || extension == Some("raw");
             let source = json!({ "url": self.source, "checksum": checksum, "format": if is_raw { "raw" } else { "qcow2" } });
             let spec = json!({
                 "blockStorageRef": image::no_volume(), "cpuArchitecture": "amd64", "initializer": "cloudinit-22", "source": source,
             });
-            return Ok(json!({ "spec": spec }));
+            let mut body = json!({ "spec": spec });
+            if is_iso {
+                mark_as_iso(&mut body);
+            }
+            return Ok(body);
         }
         let all = distributions(session).await?;
         let found =

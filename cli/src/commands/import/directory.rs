@@ -11,8 +11,8 @@ use super::fitting::TargetCatalog;
 use super::steps::{self, Action, Step};
 use super::volume::{VolumeContent, mark_of};
 use super::{
-    Import, UNFINISHED, check_file, check_owned, dangling, identity, images, is_unfinished, mark_as_imported,
-    preflight, print_line, remove_protection, routes, set_entry, tenant, within,
+    Import, UNFINISHED, cd, check_file, check_owned, dangling, identity, images, is_unfinished,
+    mark_as_imported, preflight, print_line, remove_protection, routes, set_entry, tenant, within,
 };
 use crate::commands::apply;
 use crate::commands::export::manifest::{Disk, Manifest, TENANT_FILE};
@@ -79,11 +79,15 @@ pub(super) async fn run(
     }
     plan.add_workspaces(workspace).await?;
     steps::sort(&mut plan.steps);
-    preflight::check(session, plan.steps.iter().map(|step| (step.urn.clone(), step.body.clone())).collect())
-        .await
-        .map_err(|failure| {
-            failure.next("Remove the resources that cannot be created here from definitions.yaml")
-        })?;
+    // The images of the export do not exist yet, so the check cannot attach them.
+    preflight::check(
+        session,
+        plan.steps.iter().map(|step| (step.urn.clone(), cd::ejected(&step.body))).collect(),
+    )
+    .await
+    .map_err(|failure| {
+        failure.next("Remove the resources that cannot be created here from definitions.yaml")
+    })?;
     preflight::check_quotas(session, &plan.needs).await?;
     if import.dry_run {
         return Ok(plan.resources);
@@ -205,7 +209,8 @@ impl ImportPlan<'_> {
             Some(disk) => Some(self.content(&urn, &mut body, disk).await?),
             None => None,
         };
-        for loss in self.keep_identity(from, &urn, &mut body).await? {
+        let lost_cd = cd::eject_missing(self.session, &self.resources, &urn, &mut body).await?;
+        for loss in self.keep_identity(from, &urn, &mut body).await?.into_iter().chain(lost_cd) {
             self.print_line(&format!("{name} does not keep {loss}"))?;
         }
         if existing.is_none() {

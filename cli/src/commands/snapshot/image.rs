@@ -1,5 +1,6 @@
 //! `rempart snapshot image`: creates an image of a running guest, through a temporary volume copied from a snapshot.
 
+use rempart_api::portability::FIRMWARE;
 use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::{Kind, Reference, Urn};
 use serde_json::{Value, json};
@@ -46,7 +47,8 @@ pub(super) async fn run(session: &Session<'_>, new: &NewImage) -> Result<()> {
         ));
     }
     let copy = session.urn(Kind::BlockStorage, &format!("{}-for-image", new.to))?;
-    let mut body = image_body(session, source, &view.spec, new.boot.as_deref()).await?;
+    let boot = new.boot.as_ref().or(view.extensions.as_ref().and_then(|all| all.get(FIRMWARE)));
+    let mut body = image_body(session, source, &view.spec, boot.map(String::as_str)).await?;
     body["spec"]["blockStorageRef"] = json!(Reference::to_urn(&copy));
     let from = format!("{}/{}", snapshot.name(), source.name());
     let spec = json!({ "sizeGB": view.spec["sizeGB"], "skuRef": view.spec["skuRef"] });

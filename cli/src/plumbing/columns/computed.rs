@@ -1,6 +1,7 @@
 //! The columns whose format is `Computed`: summaries of several fields, in the words of the CLI.
 
 use rempart_api::backup::RESTORED_FROM;
+use rempart_api::cd::is_iso;
 use rempart_api::failover::FAILOVER;
 use rempart_api::protection::is_protected;
 use rempart_api::snapshot::COPIED_FROM;
@@ -35,6 +36,9 @@ pub(super) fn cell(kind: Kind, heading: &str, row: &Row<'_>) -> Option<Cell> {
         (Kind::BackupSchedule, "AT") => time_of_day(row),
         (Kind::BackupSchedule, "ALSO-KEEP") => retention(row),
         (Kind::Image, "SIZE") => row.status("/sizeMB").as_u64().map_or_else(String::new, mebibytes).into(),
+        (Kind::Image, "TYPE") => {
+            if row.view.annotations.as_ref().is_some_and(is_iso) { "ISO" } else { "disk" }.into()
+        }
         (Kind::Image, "BOOT") => row.spec("/boot").as_str().unwrap_or("UEFI").into(),
         (Kind::Image, "FROM") => match row.spec("/source/url").as_str() {
             Some(url) => url.split(['/', '?']).nth(2).unwrap_or_default().into(),

@@ -84,8 +84,8 @@ fn volume_and_image_rows() {
             json!({ "blockStorageRef": { "resource": "workspaces/w/block-storages/v" }, "cpuArchitecture": "amd64" }),
             json!({ "state": "active", "sizeMB": 1536 })
         ),
-        "NAME  STATE   SIZE     ARCH   BOOT  INITIALIZER  FROM  AGE  REASON\n\
-         x     active  1.5 GiB  amd64  UEFI  -            v     10m  -\n"
+        "NAME  STATE   SIZE     ARCH   BOOT  INITIALIZER  FROM  AGE  REASON  TYPE\n\
+         x     active  1.5 GiB  amd64  UEFI  -            v     10m  -       disk\n"
     );
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::backup::RESTORED_FROM;
+use rempart_api::cd::CD;
 use rempart_api::compute::PowerState;
 use rempart_api::failover::{FAILOVER, FailoverPriority};
 use rempart_api::fleet_network::SMTP;
@@ -87,11 +88,14 @@ impl Tx {
             ));
         }
         let has_smtp = self.check_smtp_value(put, &mut faults);
+        let has_cd =
+            urn.kind() == Kind::Instance && self.state.core.version >= ClusterVersion::WITH_CD_DRIVES;
         let is_known = |key: &&String| {
             operators
                 || copies && starts.contains(&key.as_str())
                 || identity.contains(&key.as_str())
                 || *key == FAILOVER && has_failover
+                || *key == CD && has_cd
                 || *key == SMTP && has_smtp
                 || *key == DELETION_PROTECTION && self.can_be_protected(urn.kind())
         };

@@ -1,8 +1,11 @@
 //! The desired state of an instance, as compiled for its host's agent.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
+use rempart_api::cd::CD;
 use rempart_api::compute::InstanceSpec;
+use rempart_api::storage::BlobSpec;
 use uuid::Uuid;
 
 use crate::core::object::{DesiredPower, Detail, Hardware, HardwareNic, InstanceDetail, Mac, Object};
@@ -25,6 +28,8 @@ pub struct DesiredInstance {
     pub hardware: Hardware,
     /// Network interfaces.
     pub nics: Vec<DesiredNic>,
+    /// The content of each CD drive; `None` for an empty one.
+    pub cd_drives: Vec<Option<Arc<BlobSpec>>>,
     /// The cloud-init instance-id. When it changes, cloud-init repeats its first-boot setup.
     pub instance_id: String,
     /// Host name the guest is given.
@@ -73,6 +78,7 @@ impl std::fmt::Debug for DesiredInstance {
             .field("present", &self.present)
             .field("hardware", &self.hardware)
             .field("nics", &self.nics)
+            .field("cd_drives", &self.cd_drives)
             .field("instance_id", &self.instance_id)
             .field("hostname", &self.hostname)
             .field("power", &self.power)
@@ -99,6 +105,7 @@ impl State {
             present: !object.is_deleting() || planted("never-told-to-go"),
             nics: self.desired_nics(object, &hardware),
             hardware,
+            cd_drives: Vec::from_iter(object.extensions.get(CD).map(|_| instance.cd.clone())),
             instance_id: instance.instance_id(object.uid),
             uefi_variables: instance.initial_uefi_variables().unwrap_or_default().to_owned(),
             hostname: object.urn.name().to_owned(),

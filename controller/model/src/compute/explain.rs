@@ -103,11 +103,12 @@ pub(crate) fn explain_instance(
             "TakesEffectAtNextStart",
             message!(
                 "instance.restart-required",
-                "The volumes, network interfaces or instance-id changed while the guest was running. The change takes effect at the \
+                "The volumes, network interfaces, CD drive or instance-id changed while the guest was running. The change takes effect at the \
              next start: restart the instance, or stop and start it, when convenient."
             ),
         ),
-        Phase::Active if instance.silent => step(
+        // An installer requests an address only when its user gets to that step.
+        Phase::Active if instance.silent && instance.cd.is_none() => step(
             "AsksForNoAddress",
             message!(
                 "instance.no-dhcp-request",

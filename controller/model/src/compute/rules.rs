@@ -76,6 +76,7 @@ impl SpecRules for InstanceSpec {
             seed_unread: false,
             silent: false,
             service: None,
+            cd: None,
             imported: None,
             pending: None,
             replaced: ThinVec::new(),
@@ -86,13 +87,14 @@ impl SpecRules for InstanceSpec {
         Some(&self.zone)
     }
 
-    fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
         tx.check_nics(&object)?;
         tx.check_routed_addresses(&object)?;
         tx.check_serials(&object)?;
+        let changes_cd = tx.admit_cd(&mut object)?;
         match put.old {
             None => tx.place_new(object, put.host),
-            Some(old) => tx.admit_changed_instance(object, self, old),
+            Some(old) => tx.admit_changed_instance(object, self, old, changes_cd),
         }
     }
 
@@ -110,6 +112,8 @@ impl SpecRules for InstanceSpec {
         let is_counted = instance.hardware.is_some() || !object.is_deleting();
         let gpus = state.required_gpus(object).filter(|_| is_counted);
         sums.add(Countable::Gpus, gpus.map_or(0, |gpus| gpus.count.into()));
+        // A CD takes space on its host, and outlives the deletion of its image.
+        sums.add(Countable::StorageGb, object.cd().map_or(0, |cd| cd.size_bytes.div_ceil(1 << 30)));
         sums.powered_on = u64::from(instance.power.on && !object.is_deleting());
     }
 

@@ -1,3 +1,4 @@
+mod cd;
 mod hardware;
 mod identity;
 mod instance;

@@ -1,5 +1,6 @@
 //! The workflows of instances.
 
+mod cd;
 mod delete;
 mod launch;
 mod nics;

@@ -32,10 +32,12 @@ pub enum AgentFeature {
     AcmeChallenges,
     /// Dirty bitmaps in volume files. An older agent cannot restore a snapshot of a file that has one.
     ChangeTracking,
+    /// ISO images in the CD drives of guests.
+    CdDrives,
 }
 
 impl AgentFeature {
-    const ALL: [AgentFeature; 10] = [
+    const ALL: [AgentFeature; 11] = [
         Self::CustomRoutes,
         Self::LoadBalancers,
         Self::ModelEndpoints,
@@ -46,6 +48,7 @@ impl AgentFeature {
         Self::BalancerRoutes,
         Self::AcmeChallenges,
         Self::ChangeTracking,
+        Self::CdDrives,
     ];
 
     /// Returns the first release whose agents have the feature.
@@ -58,7 +61,9 @@ impl AgentFeature {
             | Self::NetworkPolicy
             | Self::NetworkSurvey
             | Self::Preflight => Release::new(0, 4),
-            Self::BalancerRoutes | Self::AcmeChallenges | Self::ChangeTracking => Release::new(0, 5),
+            Self::BalancerRoutes | Self::AcmeChallenges | Self::ChangeTracking | Self::CdDrives => {
+                Release::new(0, 5)
+            }
         }
     }
 
@@ -79,6 +84,7 @@ impl AgentFeature {
             }
             Self::AcmeChallenges => message!("agent.feature-shared-acme", "the shared ACME account"),
             Self::ChangeTracking => message!("agent.feature-change-tracking", "change tracking"),
+            Self::CdDrives => message!("agent.feature-cd-drives", "CD drives"),
         }
     }
 
@@ -89,7 +95,8 @@ impl AgentFeature {
             | Self::LoadBalancers
             | Self::ModelEndpoints
             | Self::Gpus
-            | Self::BalancerRoutes => true,
+            | Self::BalancerRoutes
+            | Self::CdDrives => true,
             // The policy is on in every new installation, and a guest works without it.
             Self::NetworkPolicy
             | Self::NetworkSurvey

@@ -54,6 +54,7 @@ listed! {
         ChangeDataVolumes => "Change the data volumes of an instance",
         UpgradeHardware => "Upgrade the hardware",
         ChangeNics => "Attach or detach a NIC",
+        ChangeCd => "Attach or eject a CD",
         AddRoutedAddress => "Add a routed public address",
         DeleteInstance => "Delete an instance",
         AttachVolume => "Give a volume to another instance",

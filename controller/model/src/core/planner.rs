@@ -9,7 +9,7 @@ mod parts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rempart_api::workflow::{Change, ChangeAction, KeepReason};
+use rempart_api::workflow::{Change, ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION};
 use rempart_api::{ErrorCode, Timestamp, Urn};
 use serde_json::Value;
 use uuid::Uuid;
@@ -224,7 +224,13 @@ impl<'a> Planner<'a> {
             .into_iter()
             .find(|source| put.extensions.get(*source) != existing.extensions.get(*source));
         let lacks_label = put.labels.iter().any(|(key, value)| existing.labels.get(key) != Some(value));
-        let metadata = source.or(lacks_label.then_some("labels")).map(str::to_owned);
+        let installer = put.annotations.get(ORIGINAL_IMAGE_ANNOTATION);
+        let has_other_image =
+            installer.is_some() && installer != existing.annotations.get(ORIGINAL_IMAGE_ANNOTATION);
+        let metadata = source
+            .or(has_other_image.then_some("image"))
+            .or(lacks_label.then_some("labels"))
+            .map(str::to_owned);
         if let Some(field) = first_difference(&self.state, &put.urn, &put.spec, &spec).or(metadata) {
             let why = message!(
                 "workflow.exists-and-differs",

@@ -196,17 +196,17 @@ pub static STEPS: LazyLock<[StepInfo; 39]> = LazyLock::new(|| {
         message!("wait.volumes-next", "Once the volumes are ready, the instance is defined on its host."),
         "Same as materialising-volume, which it waits for",
     ),
-    row(Step::DefiningGuest, "defining-guest", INSTANCE, Agent, 5 * MINUTE, Fail).described(
+    row(Step::DefiningGuest, "defining-guest", INSTANCE, Agent, 5 * MINUTE, Fail).per_gib(120).described(
         message!("wait.define", "Definition of the instance on its host."),
         message!("wait.active-next", "The instance then becomes active."),
         "Takes a second; five minutes cover a restart of libvirtd and the agent",
     ),
-    row(Step::ChangingGuest, "changing-guest", INSTANCE, Agent, 5 * MINUTE, Fail).described(
+    row(Step::ChangingGuest, "changing-guest", INSTANCE, Agent, 5 * MINUTE, Fail).per_gib(120).described(
         message!("wait.update", "Application of the change on the host."),
         message!("wait.update-next", "The instance then becomes active again."),
         "Same as defining-guest",
     ),
-    row(Step::StartingGuest, "starting-guest", INSTANCE, Agent, 5 * MINUTE, Fail).described(
+    row(Step::StartingGuest, "starting-guest", INSTANCE, Agent, 5 * MINUTE, Fail).per_gib(120).described(
         message!("wait.start", "Startup of the instance."),
         message!("wait.start-next", "The instance is then active and running."),
         "Takes seconds; five minutes cover a restart of libvirtd and the agent",
@@ -216,12 +216,12 @@ pub static STEPS: LazyLock<[StepInfo; 39]> = LazyLock::new(|| {
         message!("wait.stop-next", "If the guest has not shut down after 30 seconds, it is powered off."),
         "30 s for the guest, two minutes for QEMU, the rest for a busy host",
     ),
-    row(Step::RestartingGuest, "restarting-guest", INSTANCE, Agent, 5 * MINUTE, Fail).described(
+    row(Step::RestartingGuest, "restarting-guest", INSTANCE, Agent, 5 * MINUTE, Fail).per_gib(120).described(
         message!("wait.restart", "Shutdown and restart of the guest."),
         message!("wait.restart-next", "If the guest has not shut down after 30 seconds, it is powered off. It is then started again."),
         "Covers stopping-guest followed by starting-guest",
     ),
-    row(Step::ReturningGuest, "returning-guest", INSTANCE, Agent, 10 * MINUTE, Fail).described(
+    row(Step::ReturningGuest, "returning-guest", INSTANCE, Agent, 10 * MINUTE, Fail).per_gib(120).described(
         message!("wait.recover", "Restart of the instance after a reboot of its host."),
         message!("wait.recover-next", "The instance is then running again."),
         "After a reboot, all guests of a host start at once",

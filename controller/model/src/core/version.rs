@@ -225,6 +225,8 @@ impl ClusterVersion {
     pub const WITH_HUB_TOKENS: ClusterVersion = ClusterVersion(6);
     /// The first version in which hosts track the changes to volume files, and report the read statistics of backups.
     pub const WITH_CHANGE_TRACKING: ClusterVersion = ClusterVersion(6);
+    /// The first version in which an instance can have a CD drive.
+    pub const WITH_CD_DRIVES: ClusterVersion = ClusterVersion(6);
 
     /// Returns the next version.
     #[must_use]

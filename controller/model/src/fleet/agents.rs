@@ -43,6 +43,7 @@ impl State {
         let is_endpoint = instance.manager().is_some_and(|manager| manager.kind() == Kind::ModelEndpoint);
         features.extend(is_endpoint.then_some(AgentFeature::ModelEndpoints));
         features.extend(instance.gpus().map(|_| AgentFeature::Gpus));
+        features.extend(instance.cd().map(|_| AgentFeature::CdDrives));
         features
     }
 
@@ -79,24 +80,30 @@ impl State {
 
     /// Refuses a request that has led from `before` to this state by writing `written`, if it needs more of an outdated agent.
     pub(crate) fn check_agents<'a>(
-        &self,
+        &'a self,
         before: &State,
         written: impl Iterator<Item = &'a Urn>,
     ) -> Result<(), Refusal> {
         if !self.gates_agents() {
             return Ok(());
         }
+        let written: Vec<&Object> = self.named(written).collect();
         let changes_policy = self.network_policy() != before.network_policy();
         let networks: BTreeSet<Urn> = if changes_policy {
             self.of_kind(Kind::Network).map(|network| network.urn.clone()).collect()
         } else {
-            written
-                .filter_map(|urn| self.get(urn))
-                .flat_map(|object| self.networks_depending_on(object))
-                .collect()
+            written.iter().flat_map(|object| self.networks_depending_on(object)).collect()
         };
         // One instance stands for each host.
         let mut affected: BTreeMap<AgentFeature, BTreeMap<&str, &Urn>> = BTreeMap::new();
+        let has_new_cd = |instance: &&Object| {
+            instance.cd().is_some() && instance.cd() != before.get(&instance.urn).and_then(|old| old.cd())
+        };
+        for instance in written.into_iter().filter(has_new_cd) {
+            if let Some(on) = instance.placement().filter(|on| self.lacks(&on.host, AgentFeature::CdDrives)) {
+                affected.entry(AgentFeature::CdDrives).or_default().entry(&on.host).or_insert(&instance.urn);
+            }
+        }
         for network in &networks {
             let (uses, earlier_uses) = (self.feature_uses(network), before.feature_uses(network));
             let mut added: BTreeSet<_> = uses.difference(&earlier_uses).map(FeatureUse::feature).collect();

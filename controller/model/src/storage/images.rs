@@ -3,14 +3,16 @@
 pub(crate) mod capture;
 pub(crate) mod download;
 
+use rempart_api::cd::{DEFAULT_DISK_SIZE_GB, is_iso};
 use rempart_api::fields::FieldRules as _;
 use rempart_api::image::{DISK_SIZE_GB, no_volume};
 use rempart_api::storage::ImageSpec;
 use rempart_api::tenancy::Countable;
-use rempart_api::{Kind, Phase};
+use rempart_api::{Kind, Phase, Urn};
 
 use crate::core::explanation::{Explanation, FleetCauses, explain_deletion};
-use crate::core::object::{Detail, Object};
+use crate::core::message::Message;
+use crate::core::object::{Detail, ImageDetail, Object};
 use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::{Admission, Admitted, IMMUTABLE, Link, SpecRules, StatusFields, without};
 use crate::core::state::State;
@@ -91,11 +93,31 @@ impl SpecRules for ImageSpec {
     }
 }
 
+impl ImageDetail {
+    /// Returns the reason why the image `urn` has no content yet, if so.
+    pub(crate) fn why_incomplete(&self, urn: &Urn) -> Option<Message> {
+        let has_failed = self.download.is_some() && self.running_download().is_none();
+        self.is_incomplete().then(|| match has_failed {
+            true => message!(
+                "pull.volume",
+                "the download of {urn} has failed; pull it again, or choose another image"
+            ),
+            false => message!("resource.incomplete", "{urn} is not ready; try again when it is active"),
+        })
+    }
+}
+
 impl Object {
     /// Returns the default size in GB of a boot volume that starts from this image.
     pub(crate) fn default_disk_size_gb(&self) -> u32 {
         let annotated = self.annotations.get(DISK_SIZE_GB).and_then(|size| size.trim().parse().ok());
-        self.image_size_gb().max(annotated.unwrap_or(0))
+        let default = if is_iso(&self.annotations) { DEFAULT_DISK_SIZE_GB } else { 0 };
+        self.minimum_disk_size_gb().max(annotated.unwrap_or(default))
+    }
+
+    /// Returns the smallest size in GB of a boot volume for this image. The size of an installer says nothing about that.
+    pub(crate) fn minimum_disk_size_gb(&self) -> u32 {
+        if is_iso(&self.annotations) { 1 } else { self.image_size_gb() }
     }
 
     /// Returns the size of an image's disk in whole GB (GiB).

@@ -362,7 +362,12 @@ fn objects() -> Vec<Object> {
         hardware.cpu_model = CpuModel::EpycRome;
         hardware.cpu_features = CpuFeatures::among(&["stibp".into(), "virt-ssbd".into()]);
     }
-    objects.extend([host, newer]);
+    let mut with_cd = newer.clone();
+    with_cd.extensions = crate::map(&[(rempart_api::cd::CD, "public/installer")]).into();
+    if let Detail::Instance(instance) = &mut with_cd.detail {
+        instance.cd = Some(blob(BlobFormat::Raw).into());
+    }
+    objects.extend([host, newer, with_cd]);
     let mut snapshotted =
         objects.iter().find(|object| object.spec.kind() == Kind::BlockStorage).unwrap().clone();
     let mut releasing = objects.iter().find(|object| object.spec.kind() == Kind::Instance).unwrap().clone();
@@ -580,6 +585,7 @@ fn instance(off_cause: OffCause) -> InstanceDetail {
         seed_unread: false,
         silent: false,
         service: None,
+        cd: None,
         imported: None,
         pending: None,
         replaced: Default::default(),

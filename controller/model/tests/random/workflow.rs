@@ -27,7 +27,7 @@ use crate::spec::{blob, name_of_host, spec, urn};
 use crate::world::World;
 
 /// Events that the scenarios with workflows must cover.
-pub(crate) const EXERCISED: [&str; 32] = [
+pub(crate) const EXERCISED: [&str; 34] = [
     "create-nat-gateway",
     "edit-routes",
     "serve",
@@ -48,6 +48,8 @@ pub(crate) const EXERCISED: [&str; 32] = [
     "create-network",
     "attach-nic",
     "detach-nic",
+    "attach-cd",
+    "eject-cd",
     "move",
     "running guest resized",
     "running guest rebuilt",
@@ -112,7 +114,10 @@ impl World {
         let upload = FillCommand { urn: in_w1(Kind::BlockStorage, "v3"), content: blob(1), encrypted: None };
         world.propose(Command::Fill(upload)).unwrap();
         let image = json!({"blockStorageRef": "workspaces/w1/block-storages/v3", "cpuArchitecture": "amd64"});
-        world.put(Urn::in_tenant(Kind::Image, "t1", IMAGE), image);
+        world.put(Urn::in_tenant(Kind::Image, "t1", IMAGE), image.clone());
+        let mut installer = world.put_command(Urn::in_tenant(Kind::Image, "t1", "installer"), image);
+        installer.annotations.insert(rempart_api::cd::IMAGE_TYPE.into(), rempart_api::cd::ISO.into());
+        world.propose(Command::Put(Box::new(installer))).unwrap();
         for name in MODELS {
             let (urn, sha256) = (Urn::global(Kind::Model, name), name.repeat(64));
             world.put(urn.clone(), json!({"sha256": sha256, "license": "mit"}));

@@ -28,7 +28,7 @@ fn every_workflow_is_an_action_whose_schema_matches_its_parser() {
         let alternative = alternatives.iter().find(|one| one["title"] == action).expect(action);
         let error = parse(action, kinds[0], Some(&json!({ "typo": 1 }))).unwrap().unwrap_err();
         assert!(error.contains("unknown field `typo`"), "{error}");
-        for field in alternative["properties"].as_object().unwrap().keys() {
+        for (field, _) in alternative["properties"].as_object().into_iter().flatten() {
             assert!(error.contains(&format!("`{field}`")), "{action} lacks {field}: {error}");
         }
     }

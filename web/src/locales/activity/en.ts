@@ -17,6 +17,8 @@ const verbs = {
   detach: ["detached", "detach"],
   "attach-nic": ["attached a network interface to", "attach a network interface to"],
   "detach-nic": ["detached a network interface from", "detach a network interface from"],
+  "attach-cd": ["attached a CD to", "attach a CD to"],
+  "eject-cd": ["ejected the CD of", "eject the CD of"],
   configure: ["configured", "configure"],
   "edit-routes": ["changed the routes of", "change the routes of"],
   grow: ["enlarged", "enlarge"],

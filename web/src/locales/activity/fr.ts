@@ -19,6 +19,8 @@ const verbs: typeof en.verbs = {
   detach: ["détaché", "détacher"],
   "attach-nic": ["ajouté une interface réseau sur", "ajouter une interface réseau sur"],
   "detach-nic": ["retiré une interface réseau de", "retirer une interface réseau de"],
+  "attach-cd": ["inséré un CD dans", "insérer un CD dans"],
+  "eject-cd": ["éjecté le CD de", "éjecter le CD de"],
   configure: ["configuré", "configurer"],
   "edit-routes": ["modifié les routes de", "modifier les routes de"],
   grow: ["agrandi", "agrandir"],

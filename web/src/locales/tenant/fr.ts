@@ -9,13 +9,27 @@ export const tenant: typeof en = {
   openEndpoint: (endpoint) => `Ouvrir l’endpoint ${endpoint}`,
   managedBy: (endpoint) => `Ressource gérée par l’endpoint ${endpoint}`,
   bootFrom: "Source de démarrage",
-  bootSources: { image: "Image", bootVolume: "Volume existant", snapshot: "Instantané", backup: "Sauvegarde" },
+  bootSources: { image: "Image", iso: "Image ISO", bootVolume: "Volume existant", snapshot: "Instantané", backup: "Sauvegarde" },
   bootSourceHints: {
+    iso: "L’instance démarre sur le CD, avec un volume vierge. Vous installez le système depuis la console graphique.",
     bootVolume: "Le volume ne doit pas être attaché à une autre instance.",
     snapshot: "Tous les volumes de l’instantané sont copiés.",
     backup:
       "Tous les volumes de la sauvegarde sont restaurés dans une nouvelle instance. Pour récupérer l’instance d’origine, utilisez la page Sauvegardes.",
   },
+  installFromIso: "Installer depuis une image ISO",
+  noIsoImages: "Aucune image ISO n’est encore disponible.",
+  addIsoImage: "Importer un fichier ISO ou l’ajouter depuis une URL",
+  isoLoginHint:
+    "Vous créerez votre compte pendant l’installation. Les clés SSH sont facultatives et ne s’appliquent qu’aux systèmes dotés de cloud-init.",
+  setByInstaller: "À définir pendant l’installation",
+  useInstalledAccount:
+    "Utilisez la console graphique pour installer un système, ou pour vous connecter avec le compte créé à l’installation.",
+  screenAfterStart: "L’écran s’affichera dès que l’instance sera allumée.",
+  attachCd: "Attacher un CD",
+  changeCd: "Changer de CD",
+  ejectCd: "Éjecter le CD",
+  ejectCdHint: (image) => `Le CD ${image} sera éjecté, même si le système l’utilise encore.`,
   resizeRunningHint: "Le système sera arrêté proprement, puis redémarré avec la nouvelle taille.",
   rebuild: "Réinstaller",
   rebuildTitle: (name) => `Réinstaller ${name} ?`,

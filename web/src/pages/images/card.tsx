@@ -5,8 +5,13 @@ import type { Image } from "../../api/resource";
 type Described = Pick<Image, "annotations">;
 
 const OS = "rempart.image.os";
+const TYPE = "rempart.image.type";
 
 export const osOf = ({ annotations }: Described) => annotations?.[OS];
+
+export const ISO_ANNOTATIONS = { [TYPE]: "iso" };
+
+export const isIso = (image: Described | undefined) => image?.annotations?.[TYPE]?.toLowerCase() === "iso";
 
 /** Returns the default size of a boot volume that the image proposes; 0 if it proposes none. */
 export const proposedGigabytes = ({ annotations }: Described) => Math.trunc(Number(annotations?.["rempart.image.disk-size-gb"])) || 0;

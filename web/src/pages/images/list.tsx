@@ -9,13 +9,14 @@ import { DeleteButton } from "../../components/resource";
 import type { Params } from "../../components/router";
 import { t } from "../../locales/images";
 import { kindTitle } from "../../locales/kinds";
-import { osOf } from "./card";
+import { isIso, osOf } from "./card";
 import { Pull, Refresh } from "./pull";
 import { Upload } from "./upload";
 
 const columns = (): Column<Image>[] => [
   nameColumn(),
   stateColumn(),
+  { title: t.imageType, cell: (view) => t.imageTypes[isIso(view) ? "iso" : "disk"] },
   { title: t.system, cell: (view) => [osOf(view), view.spec.cpuArchitecture].filter(Boolean).join(" · "), wide: true },
   { title: t.size, cell: ({ status }) => (status.state === "active" ? mebibytes(status.sizeMB) : ""), number: true },
   { title: t.updated, cell: ({ metadata, status }) => ago(status.download ? status.download.updatedAt : metadata.createdAt), wide: true },

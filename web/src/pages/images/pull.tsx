@@ -12,9 +12,9 @@ import { cliIn, terraform } from "../../components/commands";
 import { DialogButton, errorMessage } from "../../components/dialog";
 import { NameField, Select, TextField, type Binding } from "../../components/field";
 import { t } from "../../locales/images";
-import { ImageCard, osOf } from "./card";
+import { ISO_ANNOTATIONS, ImageCard, osOf } from "./card";
 
-const FORMATS = ["qcow2", "raw"];
+const FORMATS = ["qcow2", "raw", ["iso", "ISO"]] as const;
 const INTERVALS = ["never", "daily", "weekly", "monthly"] as const;
 
 function RefreshField(field: Binding) {
@@ -46,19 +46,21 @@ export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }
       (error: unknown) => setProblem(errorMessage(error)),
     );
   };
-  const name = typedName ?? chosen?.name ?? asName(pathOf(url).replace(/^.*\/|\.(qcow2|raw|img)$/gi, ""));
-  const format = chosenFormat ?? (/\.raw$/i.test(pathOf(url.trim())) ? "raw" : "qcow2");
-  const source = chosen?.spec.source ?? { url: url.trim(), checksum: checksum.trim(), format };
+  const name = typedName ?? chosen?.name ?? asName(pathOf(url).replace(/^.*\/|\.(qcow2|raw|img|iso)$/gi, ""));
+  const format = chosenFormat ?? /\.(raw|iso)$/.exec(pathOf(url.trim()).toLowerCase())?.[1] ?? "qcow2";
+  const isIso = format === "iso";
+  const source = chosen?.spec.source ?? { url: url.trim(), checksum: checksum.trim(), format: isIso ? "raw" : format };
   const canRefresh = source.checksum.includes("://");
   const refresh = canRefresh ? refreshOf(interval) : undefined;
-  const spec = chosen?.spec ?? { cpuArchitecture: "amd64", initializer: "cloudinit-22" };
+  const spec = chosen?.spec ?? { cpuArchitecture: "amd64", initializer: isIso ? "none" : "cloudinit-22" };
   const body: Body = {
-    annotations: chosen?.annotations ?? { "rempart.login-name": user.trim() },
+    annotations: chosen?.annotations ?? (isIso ? ISO_ANNOTATIONS : { "rempart.login-name": user.trim() }),
     spec: { ...spec, blockStorageRef: undefined, source: { ...source, refresh } },
   };
   const images = collection("images", { tenant });
   const ref = `${images}/${name || "debian"}`;
-  const origin = chosen ? [chosen.name] : [source.url, `--checksum=${source.checksum}`, `--format=${format}`, `--login-name=${user}`];
+  const flags = isIso ? ["--iso"] : [`--format=${format}`, `--login-name=${user}`];
+  const origin = chosen ? [chosen.name] : [source.url, `--checksum=${source.checksum}`, ...flags];
   return (
     <DialogButton
       label={t.pullImage}
@@ -93,14 +95,16 @@ export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }
           <TextField label={t.imageUrl} hint={t.imageUrlHint} placeholder="https://" required value={url} onValue={setUrl} />
           <TextField label={t.checksum} hint={t.checksumHint} required value={checksum} onValue={setChecksum} />
           <Select label={t.format} options={FORMATS} value={format} onValue={setFormat} />
-          <TextField
-            label={t.loginName}
-            hint={t.loginNameHint}
-            required
-            pattern="\w[\w.\-]{0,31}"
-            value={user}
-            onValue={setUser}
-          />
+          {!isIso && (
+            <TextField
+              label={t.loginName}
+              hint={t.loginNameHint}
+              required
+              pattern="\w[\w.\-]{0,31}"
+              value={user}
+              onValue={setUser}
+            />
+          )}
         </>
       )}
       <NameField value={name} onValue={setName} />

@@ -1,9 +1,10 @@
-// Uploads a disk file as a new image, through a temporary volume.
+// Uploads a disk file or an ISO file as a new image, through a temporary volume.
 
 import { useState } from "preact/hooks";
 import { create, createRequest, find, problemOf, remove, listFirst } from "../../api/call";
 import { createPermission } from "../../api/dry-run";
 import { apiPath, asName, collection } from "../../api/path";
+import { useLoaded } from "../../api/poll";
 import type { Body, Workspace, ResourceWrite } from "../../api/resource";
 import { defaultOf, listSkus } from "../../api/skus";
 import { DialogButton } from "../../components/dialog";
@@ -11,9 +12,12 @@ import { cliIn, command, createSnippets, terraform, type Snippets } from "../../
 import { Select, NameField } from "../../components/field";
 import { DEFAULT_WORKSPACE } from "../../components/frame";
 import { t } from "../../locales/images";
+import { ISO_ANNOTATIONS } from "./card";
 
 const FORMATS: Record<string, string> = { raw: "raw", img: "raw", qcow2: "qcow2" };
 const QCOW = "QFI\xfb";
+/** The identifiers of ISO 9660 and UDF, in the first volume descriptor. */
+const ISO_SIGNATURES = ["CD001", "BEA01"];
 /** The browser holds the whole file in memory to compute its digest. */
 const MAX_BYTES = 2 ** 31 - 1;
 
@@ -33,13 +37,15 @@ function send(path: string, file: File, onProgress: (progress: number) => void):
   });
 }
 
-/** Detects a file's format and virtual size from its header and extension. */
-async function inspect(file: File): Promise<{ format: string; sizeGB: number }> {
+/** Detects a file's format, virtual size and type from its header and extension. */
+async function inspect(file: File): Promise<{ format: string; sizeGB: number; isIso: boolean }> {
   const head = new Uint8Array(await file.slice(0, 32).arrayBuffer());
   const isQcow = String.fromCharCode(...head.slice(0, 4)) === QCOW && head.length === 32;
   const format = isQcow ? "qcow2" : (FORMATS[file.name.split(".").at(-1)?.toLowerCase() ?? ""] ?? "raw");
   const bytes = isQcow ? Number(new DataView(head.buffer).getBigUint64(24)) : file.size;
-  return { format, sizeGB: Math.max(1, Math.ceil(bytes / 2 ** 30)) };
+  // A hybrid ISO image is also a valid disk, so the extension .raw takes precedence.
+  const isIso = !isQcow && !/\.raw$/i.test(file.name) && ISO_SIGNATURES.includes(await file.slice(0x8001, 0x8006).text());
+  return { format, sizeGB: Math.max(1, Math.ceil(bytes / 2 ** 30)), isIso };
 }
 
 /** The temporary volume that receives an upload before it becomes an image. */
@@ -65,11 +71,19 @@ async function planUpload(tenant: string, file: File | undefined): Promise<Uploa
   };
 }
 
-const imageOf = (volume: string, cpuArchitecture: string): Body => ({
-  spec: { blockStorageRef: { resource: volume }, cpuArchitecture, initializer: "cloudinit-22" },
+interface ImageOptions {
+  cpuArchitecture: string;
+  isIso: boolean;
+}
+
+const imageFrom = (source: object, { cpuArchitecture, isIso }: ImageOptions): Body => ({
+  ...(isIso && { annotations: ISO_ANNOTATIONS }),
+  spec: { ...source, cpuArchitecture, initializer: isIso ? "none" : "cloudinit-22" },
 });
 
-async function upload(tenant: string, name: string, architecture: string, file: File, onProgress: (progress: number) => void) {
+const imageOf = (volume: string, options: ImageOptions) => imageFrom({ blockStorageRef: { resource: volume } }, options);
+
+async function upload(tenant: string, name: string, options: ImageOptions, file: File, onProgress: (progress: number) => void) {
   const image = `${collection("images", { tenant })}/${name}`;
   if (await find(image)) throw new Error(t.errors.nameTaken(name));
   if (!crypto.subtle) throw new Error(t.uploadNeedsTls);
@@ -79,7 +93,7 @@ async function upload(tenant: string, name: string, architecture: string, file: 
   for (const { ref, body } of [...workspace, volume]) await create(ref, body);
   try {
     await send(content + sha256, file, onProgress);
-    await create(image, imageOf(volume.ref, architecture));
+    await create(image, imageOf(volume.ref, options));
   } catch (error) {
     await remove(volume.ref).catch(() => {});
     throw error;
@@ -91,12 +105,12 @@ async function upload(tenant: string, name: string, architecture: string, file: 
 const requests = (
   { workspace, volume, content }: UploadPlan,
   image: string,
-  architecture: string,
+  options: ImageOptions,
   file: string,
 ): Snippets["requests"] => [
   ...createSnippets(...workspace, volume).requests,
   { method: "PUT", path: `${content}$(sha256sum < ${command(file)} | cut -c-64)`, file },
-  createRequest(image, imageOf(volume.ref, architecture)),
+  createRequest(image, imageOf(volume.ref, options)),
   { method: "DELETE", path: apiPath(volume.ref) },
 ];
 
@@ -104,6 +118,7 @@ export function Upload({ tenant }: { tenant: string }) {
   const [name, setName] = useState("");
   const [file, setFile] = useState<File>();
   const [architecture, setArchitecture] = useState("amd64");
+  const [chosenType, setType] = useState<string>();
   const [progress, setProgress] = useState<number>();
   const [plan, setPlan] = useState<UploadPlan>();
   const load = (file: File | undefined) => void planUpload(tenant, file).then(setPlan, () => {});
@@ -111,9 +126,16 @@ export function Upload({ tenant }: { tenant: string }) {
   const chosen = (input: HTMLInputElement) => {
     const file = input.files?.[0];
     setFile(file);
+    setType(undefined);
     load(file);
-    if (file && !name) setName(asName(file.name.replace(/\.(qcow2|raw|img)$/i, "")));
+    if (file && !name) setName(asName(file.name.replace(/\.(qcow2|raw|img|iso)$/i, "")));
   };
+  const detected = useLoaded(() => file && inspect(file), [file]);
+  const type = chosenType ?? (detected?.isIso ? "iso" : "disk");
+  const isIso = type === "iso";
+  const options = { cpuArchitecture: architecture, isIso };
+  const [shownName, sourceFile] = [name || "debian", file?.name ?? "debian.qcow2"];
+  const flags = ["--name", shownName, "--arch", architecture, !isIso && detected?.isIso && "--format=raw"];
   const disabledReason = !file ? t.noFile : file.size > MAX_BYTES ? t.fileTooLarge : undefined;
   return (
     <DialogButton
@@ -122,29 +144,28 @@ export function Upload({ tenant }: { tenant: string }) {
       requires={createPermission(images)}
       onOpen={() => load(file)}
       snippets={{
-        rempart: cliIn(
-          { tenant },
-          "image",
-          "upload",
-          file?.name ?? "debian.qcow2",
-          "--name",
-          name || "debian",
-          "--arch",
-          architecture,
-        ),
-        requests: plan ? requests(plan, `${images}/${name || "debian"}`, architecture, file?.name ?? "debian.qcow2") : [],
-        terraform: terraform("image", `${images}/${name || "debian"}`, {
-          spec: { sourceFile: file?.name ?? "debian.qcow2", cpuArchitecture: architecture, initializer: "cloudinit-22" },
-        }),
+        // The CLI creates an ISO image only from a file that it recognises.
+        ...((!isIso || detected?.isIso) && { rempart: cliIn({ tenant }, "image", "upload", sourceFile, ...flags) }),
+        requests: plan ? requests(plan, `${images}/${shownName}`, options, sourceFile) : [],
+        terraform: terraform("image", `${images}/${shownName}`, imageFrom({ sourceFile }, options)),
       }}
-      task={() => upload(tenant, name, architecture, file!, setProgress).finally(() => setProgress(undefined))}
+      task={() => upload(tenant, name, options, file!, setProgress).finally(() => setProgress(undefined))}
     >
       <label class="field">
         <span>{t.imageFile}</span>
-        <input type="file" accept=".qcow2,.raw,.img" onChange={(event) => chosen(event.currentTarget)} />
+        <input type="file" accept=".qcow2,.raw,.img,.iso" onChange={(event) => chosen(event.currentTarget)} />
         <small>{t.imageFileHint}</small>
       </label>
       <NameField value={name} onValue={setName} />
+      {detected?.format === "raw" && (
+        <Select
+          label={t.imageType}
+          hint={isIso && t.isoHint}
+          options={Object.entries(t.imageTypes)}
+          value={type}
+          onValue={setType}
+        />
+      )}
       <Select label={t.architecture} value={architecture} onValue={setArchitecture} options={["amd64", "arm64"]} />
       {progress !== undefined && <progress value={progress} max={1} aria-label={t.uploadImage} />}
     </DialogButton>

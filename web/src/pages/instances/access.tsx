@@ -6,6 +6,7 @@ import type { Image, Launch, SshKey } from "../../api/resource";
 import { CopyButton } from "../../components/commands";
 import { asList, asText } from "../../components/draft";
 import { t } from "../../locales/tenant";
+import { isIso } from "../images/card";
 
 /** Match the cloud-init settings and shell commands that give a user a key, and a password. */
 export const SETS_KEY = /authorized[_-]keys|ssh[_-]import[_-]id/;
@@ -13,7 +14,7 @@ export const SETS_PASSWORD = /\b(?:password|passwd|hashed_passwd|plain_text_pass
 const PUBLIC_KEY = /\b(?:ssh|ecdsa|sk)-\S+\s+AAAA/;
 
 /** Returns whether the image takes its credentials from the launch. Other images and copies bring their own. */
-export const needsCredentials = (image: Image | undefined) => image?.spec.initializer === "cloudinit-22";
+export const needsCredentials = (image: Image | undefined) => image?.spec.initializer === "cloudinit-22" && !isIso(image);
 
 /** Returns the number of SSH keys that can be used, which takes a network. */
 export const usableKeys = ({ sshKeys, sshKeyNames, network }: Launch) =>

@@ -7,6 +7,7 @@ import { t } from "../../locales/tenant";
 import { exposure, trafficOf } from "../networks/rules";
 import { SETS_KEY, SETS_PASSWORD } from "./access";
 import { nicsOf } from "./actions";
+import { cdOf } from "./cd";
 
 /** A value with a button that copies it. */
 export const Copyable = ({ text }: { text: string }) => (
@@ -42,6 +43,7 @@ export function HowToConnect({ view, exposed, isLoading }: Props) {
   const tunnelled = cliIn(metadata, "ssh", metadata.name);
   const hasKey = Boolean(spec.sshKeys?.length) || SETS_KEY.test(spec.userData ?? "");
   const hasPassword = SETS_PASSWORD.test(spec.userData ?? "");
+  const withoutCredentials = cdOf(view) === undefined ? t.noCredentialsGiven : t.useInstalledAccount;
   const offersSsh = hasNic && (hasKey || !hasPassword);
   const ports = exposed.flatMap((item) =>
     openRules(item).map((rule) => trafficOf(rule) + (exposure(rule, item.address) === "some" ? ` (${t.listedOnly})` : "")),
@@ -51,7 +53,7 @@ export function HowToConnect({ view, exposed, isLoading }: Props) {
     <section class="connect">
       <h2>{t.howToConnect}</h2>
       {status?.powerState !== "on" && <p>{t.startToConnect}</p>}
-      {!hasKey && <p>{hasPassword ? t.noKeyUseConsole(user) : t.noCredentialsGiven}</p>}
+      {!hasKey && <p>{hasPassword ? t.noKeyUseConsole(user) : withoutCredentials}</p>}
       {hasKey && !hasNic && <p>{t.noNicUseConsole}</p>}
       {offersSsh && isLoading && <p class="waiting">{t.loading}</p>}
       {offersSsh && !isLoading && (

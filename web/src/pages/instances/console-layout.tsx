@@ -20,10 +20,11 @@ interface Props {
   closeReason: string | undefined;
   onReconnect: () => void;
   tools?: ComponentChildren;
+  notices?: ComponentChildren;
   children: ComponentChildren;
 }
 
-export function ConsoleLayout({ scope, name, title, hint, exitLink, closeReason, onReconnect, tools, children }: Props) {
+export function ConsoleLayout({ scope, name, title, hint, exitLink, closeReason, onReconnect, tools, notices, children }: Props) {
   const { view } = useResource<Instance>(`${collection("instances", scope)}/${name}`);
   return (
     <div class="console">
@@ -37,12 +38,15 @@ export function ConsoleLayout({ scope, name, title, hint, exitLink, closeReason,
         {view && <State view={view} />}
         <span class="end row">{tools}</span>
       </div>
-      {closeReason && (
-        <div class="notice busy row" role="status">
-          <span lang={languageOf(closeReason)}>{closeReason}</span>
-          {view?.status?.powerState === "off" ? <Start view={view} /> : <Button onClick={onReconnect}>{t.reconnect}</Button>}
-        </div>
-      )}
+      <div>
+        {notices}
+        {closeReason && (
+          <div class="notice busy row" role="status">
+            <span lang={languageOf(closeReason)}>{closeReason}</span>
+            {view?.status?.powerState === "off" ? <Start view={view} /> : <Button onClick={onReconnect}>{t.reconnect}</Button>}
+          </div>
+        )}
+      </div>
       {children}
       {hint && <small>{hint}</small>}
     </div>

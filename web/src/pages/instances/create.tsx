@@ -15,6 +15,7 @@ import { ResourcePicker } from "../../components/resource-picker";
 import { navigate, type Params } from "../../components/router";
 import { Section } from "../../components/section";
 import { t } from "../../locales/tenant";
+import { isIso } from "../images/card";
 import { Cost, priceOf, sum } from "../price";
 import { QuotaNote, exceededQuota } from "../quota";
 import { classLabel } from "../storage-class";
@@ -23,14 +24,16 @@ import { createInstancePermission } from "./actions";
 import { imageName, loadCatalogue, type Catalogue } from "./catalogue";
 import { needsPull, usePull, withPull } from "./distributions";
 import { GroupPreview } from "./groups";
-import { ImageCards, defaultGigabytes, minimumGigabytes } from "./images";
+import { ImageCards, defaultGigabytes, imagesFor, minimumGigabytes } from "./images";
 import { KeyFields, privateKeyError } from "./keys";
-import { BOOT_SOURCES, launchCommand, launchNotes, toFields, toLaunch, type BootSource, type LaunchFields } from "./launch";
+import { launchCommand, launchNotes, toFields, toLaunch, type BootSource, type LaunchFields } from "./launch";
 import { loginName, newPassword } from "./login";
 import { Sizes, quotaExceededBy } from "./sizes";
 import { Summary } from "./summary";
 
 const COLLECTIONS = { bootVolume: "block-storages", snapshot: "snapshots", backup: "backups" } as const;
+
+const usesImage = (source: BootSource) => source === "image" || source === "iso";
 
 export function CreateInstance({ params }: { params: Params }) {
   const { tenant = "", workspace = "" } = params;
@@ -54,12 +57,15 @@ export function CreateInstance({ params }: { params: Params }) {
 }
 
 /** Returns the defaults that depend on the boot source. Copies keep the size and storage class of their source. */
-const sourceDefaults = (source: BootSource, { images, storageSkus }: Catalogue) => ({
-  source,
-  sourceName: source === "image" ? (images[0]?.metadata.name ?? "") : "",
-  volumeSku: source === "image" ? (defaultOf(storageSkus)?.metadata.name ?? "") : "",
-  sizeGB: source === "image" && images[0] ? String(defaultGigabytes(images[0])) : "",
-});
+function sourceDefaults(source: BootSource, { images, storageSkus }: Catalogue) {
+  const [image] = imagesFor(source, images);
+  return {
+    source,
+    sourceName: image ? imageName(image, images) : "",
+    volumeSku: usesImage(source) ? (defaultOf(storageSkus)?.metadata.name ?? "") : "",
+    sizeGB: image ? String(defaultGigabytes(image)) : "",
+  };
+}
 
 function initialFields(catalogue: Catalogue, tenant: string): LaunchFields {
   const affordable = catalogue.skus.filter((item) => !quotaExceededBy(item, catalogue.usage));
@@ -94,7 +100,9 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
   });
   const tick = (key: "publicIp" | "allowWeb" | "isProtected") => ({ checked: fields[key], onValue: bind(key).onValue });
   const { source, network } = fields;
-  const image = catalogue.images.find((item) => source === "image" && imageName(item, catalogue.images) === fields.sourceName);
+  const imageOf = ({ source, sourceName }: LaunchFields) =>
+    catalogue.images.find((item) => usesImage(source) && imageName(item, catalogue.images) === sourceName);
+  const image = imageOf(fields);
   const entered = toLaunch(fields, catalogue.isNew);
   // Without a key, the password is the only way in. It is set through user data, and an instance has only one such document.
   const needsPassword = needsCredentials(image) && !hasCredentials(entered) && !fields.userData;
@@ -103,6 +111,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
     format: "request",
     read: (written) => {
       const read = toFields(written);
+      if (isIso(imageOf(read))) read.source = "iso";
       const keepsPassword = read.userData === password.userData;
       setWantsPassword(keepsPassword && (wantsPassword || hasCredentials({ ...written, userData: "" })));
       setFields(keepsPassword ? { ...read, userData: "" } : read);
@@ -130,7 +139,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
       confirmRequest(request);
       if (!(await keepKeys(tenant, launch, catalogue.keys, storesKeys))) warnings.push(t.keysNotStored);
       launchNotes.set(ref, { warnings, password: hasPassword ? password.text : undefined });
-      navigate(`/t/${tenant}/w/${workspace}/instances/${name}`);
+      navigate(`/t/${tenant}/w/${workspace}/instances/${name}${isIso(image) ? "/screen" : ""}`);
     });
   };
   const selectedSku = catalogue.skus.find((item) => item.metadata.name === fields.sku);
@@ -150,8 +159,8 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
   };
   const exceeded = (selectedSku && quotaExceededBy(selectedSku, catalogue.usage)) ?? exceededQuota(catalogue.usage, otherUsage);
   const submitDisabledReason =
-    source === "image" && !catalogue.images.length
-      ? t.noImages
+    usesImage(source) && !imagesFor(source, catalogue.images).length
+      ? { image: t.noImages, iso: t.noIsoImages }[source]
       : (draft.syntaxError ??
         privateKeyError(fields.keys.pasted) ??
         (exceeded ? t.errors.quotaExceeded(exceeded) : loginProblem));
@@ -161,9 +170,10 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
         <NameField value={name} onValue={setName} placeholder="web-1" hint={t.instanceNameHint} />
         <DraftViews draft={draft}>
           <Section title={t.operatingSystem}>
-            {source === "image" && (
+            {usesImage(source) && (
               <ImageCards
                 images={catalogue.images}
+                source={source}
                 tenant={tenant}
                 value={fields.sourceName}
                 onValue={(sourceName, next) => {
@@ -175,11 +185,12 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
             <div class="columns">
               <Select
                 label={t.bootFrom}
+                hint={source === "iso" && t.bootSourceHints.iso}
                 value={source}
                 onValue={(source) => set(sourceDefaults(source as BootSource, catalogue))}
-                options={BOOT_SOURCES.map((item) => [item, t.bootSources[item]])}
+                options={Object.entries({ ...t.bootSources, iso: t.installFromIso })}
               />
-              {source !== "image" && (
+              {!usesImage(source) && (
                 <ResourcePicker
                   key={source}
                   label={t.bootSources[source]}
@@ -213,7 +224,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
             )}
           </Section>
           <Section title={t.login}>
-            {!needsCredentials(image) && <p class="note">{t.ownCredentialsHint}</p>}
+            {!needsCredentials(image) && <p class="note">{source === "iso" ? t.isoLoginHint : t.ownCredentialsHint}</p>}
             <KeyFields tenant={tenant} hint={`${t.sshKeysHint} ${t.createKeyHint}`} {...bind("keys")} />
             {entered.sshKeys && <Checkbox label={t.storeKeys} checked={storesKeys} onValue={setStoresKeys} />}
             {image && needsCredentials(image) && (

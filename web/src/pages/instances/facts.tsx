@@ -8,6 +8,7 @@ import { Fact } from "../../components/fact";
 import { ago, dateTime, elapsed } from "../../components/format";
 import { t } from "../../locales/tenant";
 import { ProtectionButton } from "../protection";
+import { CdButtons, cdOf } from "./cd";
 import { Copyable } from "./connect";
 import { GroupsOf } from "./groups";
 import { Labels } from "./labels";
@@ -48,6 +49,11 @@ export function Facts({ view, nics, publicAddresses, size, boot }: FactsProps) {
       </Fact>
       <Fact term={t.zone}>{spec.zone}</Fact>
       <Fact term={t.image}>{nameOf(boot?.spec.sourceImageRef?.resource ?? "")}</Fact>
+      {!isManaged && (
+        <Fact term="CD">
+          {cdOf(view) || t.none} <CdButtons view={view} kind="quiet" />
+        </Fact>
+      )}
       {nics.length > 0 && (
         <div>
           <dt>{t.securityGroup}</dt>

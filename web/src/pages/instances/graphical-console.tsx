@@ -1,15 +1,22 @@
-// The graphical (VNC) console of an instance.
+// The graphical (VNC) console of an instance. It connects by itself whenever the instance starts.
 
 import "../routes"; // Keeps the first page in one chunk.
 import RFB from "@novnc/novnc";
 import { useEffect, useRef, useState } from "preact/hooks";
+import { collection } from "../../api/path";
+import type { Instance } from "../../api/resource";
+import { useResource } from "../../api/watch";
 import { errorMessage } from "../../components/dialog";
 import { Button } from "../../components/button";
 import type { Params } from "../../components/router";
+import { Explanation, stateOf } from "../../components/state";
+import { Warnings } from "../../components/warnings";
 import { localiseMessage } from "../../messages";
-import { t } from "../../locales";
+import { t } from "../../locales/tenant";
+import { CdButtons } from "./cd";
 import { ConsoleLayout } from "./console-layout";
 import { isEscapeKey, openConsole } from "./console-socket";
+import { launchNotes } from "./launch";
 
 export function GraphicalConsole({ params }: { params: Params }) {
   const { tenant = "", workspace = "", name = "" } = params;
@@ -18,7 +25,14 @@ export function GraphicalConsole({ params }: { params: Params }) {
   const viewer = useRef<RFB | undefined>(undefined);
   const [closeReason, setCloseReason] = useState<string>();
   const [attempt, setAttempt] = useState(0);
+  const ref = `${collection("instances", { tenant, workspace })}/${name}`;
+  const { view, gone, problem } = useResource<Instance>(ref);
+  const isOff = view?.status?.powerState !== "on";
+  // A stopped or missing instance is not awaited, so that the server's refusal is shown.
+  const isWaiting = view ? isOff && stateOf(view).tone === "busy" : !gone && !problem;
   useEffect(() => {
+    setCloseReason(undefined);
+    if (isWaiting) return;
     let closed = false;
     const connect = async () => {
       const socket = await openConsole("vnc", { tenant, workspace }, name);
@@ -47,11 +61,19 @@ export function GraphicalConsole({ params }: { params: Params }) {
       viewer.current?.disconnect();
       viewer.current = undefined;
     };
-  }, [attempt]);
+  }, [attempt, isWaiting, view?.status?.powerStateSince]);
   const tools = (
     <>
+      {view && <CdButtons view={view} />}
       <Button onClick={() => viewer.current?.sendCtrlAltDel()}>Ctrl Alt Del</Button>
       <Button onClick={() => void viewport.current?.requestFullscreen()}>{t.fullScreen}</Button>
+    </>
+  );
+  const notices = view && (
+    <>
+      <Warnings warnings={launchNotes.get(ref)?.warnings} />
+      {isWaiting && <p role="status">{t.screenAfterStart}</p>}
+      {isOff && <Explanation view={view} />}
     </>
   );
   return (
@@ -62,8 +84,9 @@ export function GraphicalConsole({ params }: { params: Params }) {
       exitLink={exitLink}
       hint={t.escapeKeyHint}
       tools={tools}
+      notices={notices}
       closeReason={closeReason}
-      onReconnect={() => (setCloseReason(undefined), setAttempt(attempt + 1))}
+      onReconnect={() => setAttempt(attempt + 1)}
     >
       <div class="viewport" ref={viewport} />
     </ConsoleLayout>

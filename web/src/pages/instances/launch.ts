@@ -9,8 +9,10 @@ import { keyFlags, keyOptions, type KeySelection } from "./keys";
 
 /** The request fields that name the boot source, with their CLI flags. */
 const SOURCES = { image: "--image", bootVolume: "--boot-volume", snapshot: "--snapshot", backup: "--backup" } as const;
-export type BootSource = keyof typeof SOURCES;
-export const BOOT_SOURCES = Object.keys(SOURCES) as BootSource[];
+export const BOOT_SOURCES = Object.keys(SOURCES) as (keyof typeof SOURCES)[];
+
+/** The choices of the form. A request names an ISO image like any other image. */
+export type BootSource = keyof typeof SOURCES | "iso";
 
 /** The values of the form fields. An empty text selects the server's default. */
 export interface LaunchFields {
@@ -40,7 +42,7 @@ export function toLaunch(fields: LaunchFields, createWorkspace: boolean): Launch
     ...(publicIp && { publicIp }),
   };
   return {
-    [source]: sourceName,
+    [source === "iso" ? "image" : source]: sourceName,
     ...(sku && { sku }),
     ...(zone && { zone }),
     ...(createsVolume && sizeGB && { sizeGB: Number(sizeGB) }),

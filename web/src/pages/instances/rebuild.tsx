@@ -10,6 +10,7 @@ import { Select, TextArea, type Binding } from "../../components/field";
 import { deletionBlocker } from "../../components/resource";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
+import { isIso } from "../images/card";
 import { imageName, listImages } from "./catalogue";
 import { KeyFields, NO_KEYS, keyFlags, keyOptions, privateKeyError } from "./keys";
 import { imageArgument } from "./launch";
@@ -59,6 +60,15 @@ export function Rebuild({ view }: { view: Instance }) {
 
 function ImageSelect({ tenant, ...field }: Binding & { tenant: string }) {
   const images = useLoaded(() => listImages(tenant), []) ?? [];
-  const names = images.map((image) => imageName(image, images));
-  return <Select {...field} label={t.image} empty={t.currentImage} options={names} />;
+  const isoNames = images.filter(isIso).map((image) => imageName(image, images));
+  const diskNames = images.filter((image) => !isIso(image)).map((image) => imageName(image, images));
+  return (
+    <Select
+      {...field}
+      label={t.image}
+      hint={isoNames.includes(field.value) && t.bootSourceHints.iso}
+      empty={t.currentImage}
+      options={[...diskNames, ...isoNames.map((name) => [name, `${name} (ISO)`] as const)]}
+    />
+  );
 }

@@ -6,7 +6,7 @@ import { asList, asText } from "../../components/draft";
 import { Fact } from "../../components/fact";
 import { formatList, plainSize } from "../../components/format";
 import { t } from "../../locales/tenant";
-import { osOf } from "../images/card";
+import { isIso, osOf } from "../images/card";
 import { hasCredentials, needsCredentials, usableKeys } from "./access";
 import { BOOT_SOURCES } from "./launch";
 import { loginName } from "./login";
@@ -24,6 +24,7 @@ interface Props {
 }
 
 function describeLogin({ launch, image, hasPassword }: Props): string {
+  if (isIso(image)) return t.setByInstaller;
   if (!image || !needsCredentials(image)) return t.ownCredentials;
   const keys = usableKeys(launch);
   const means = [keys > 0 && t.withKeys(keys), hasPassword && t.withPassword].filter((item) => item !== false);
@@ -42,7 +43,7 @@ export function Summary(props: Props) {
   ];
   return (
     <dl>
-      <Fact term={t.bootSources[source]}>{(image && osOf(image)) ?? asText(launch[source])}</Fact>
+      <Fact term={t.bootSources[isIso(image) ? "iso" : source]}>{(image && osOf(image)) ?? asText(launch[source])}</Fact>
       <Fact term={t.size}>{sku && describeSize(sku.spec)}</Fact>
       <Fact term={t.disk}>{bootGB ? plainSize(bootGB) : t.sameAsSource}</Fact>
       <Fact term={t.network}>{network?.none ? t.noNetwork : network?.publicIp ? t.publicAndPrivate : t.privateOnly}</Fact>

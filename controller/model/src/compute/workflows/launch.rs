@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use rempart_api::backup::RESTORED_FROM;
+use rempart_api::cd::CD;
 use rempart_api::compute::InstanceSpec;
 use rempart_api::portability::SERIAL;
 use rempart_api::protection::{DELETION_PROTECTION, ON};
@@ -12,6 +13,7 @@ use rempart_api::{ErrorCode, Kind, Reference, Urn, login};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+use super::cd::cd_of;
 use crate::core::command::PutCommand;
 use crate::core::object::{BackupDetail, Detail, HardwareDisk, Object};
 use crate::core::planner::lookup::{absolute, invalid, named, relative, workspace_of};
@@ -116,6 +118,8 @@ struct BootSource {
     /// The boot volume first.
     volumes: Vec<Urn>,
     login_name: Option<String>,
+    /// The ISO image to install from.
+    cd: Option<String>,
 }
 
 impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
@@ -146,7 +150,7 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
         }
         let sku = self.sku(instance, Kind::InstanceSku, "/sku", request.sku.as_deref())?;
         let keys = self.ssh_keys(instance, &request.ssh_keys, &request.ssh_key_names)?;
-        let BootSource { mut volumes, login_name } = self.boot_source(instance, request)?;
+        let BootSource { mut volumes, login_name, cd } = self.boot_source(instance, request)?;
         self.add_data_volumes(instance, request, &mut volumes)?;
         let zone = request.zone.clone().unwrap_or_else(|| self.default_zone(&volumes));
         let mut spec = spec_with_volumes(&volumes);
@@ -163,6 +167,7 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
             let mut put = planner.put(instance, &spec)?;
             put.annotations.extend(login_name.clone().map(|name| (login::ANNOTATION.to_owned(), name)));
             put.annotations.extend(request.annotations.clone());
+            put.extensions.extend(cd.clone().map(|image| (CD.to_owned(), image)));
             put.labels.clone_from(&request.labels);
             planner.add(put, None, request)?;
             planner.check_quotas()
@@ -203,27 +208,13 @@ impl Planner<'_> {
         let sku = request.volume_sku.as_deref();
         let sku =
             sku.map(|name| self.sku(instance, Kind::StorageSku, "/volumeSku", Some(name))).transpose()?;
+        let mut cd = None;
         let (mut puts, login_name) =
             match (&request.image, &request.boot_volume, &request.snapshot, &request.backup) {
                 (Some(name), None, None, None) => {
                     let image = self.image(instance, name)?;
-                    let sku =
-                        self.sku(instance, Kind::StorageSku, "/volumeSku", request.volume_sku.as_deref())?;
-                    let boot = instance.sibling(Kind::BlockStorage, &format!("{}-boot", instance.name()));
-                    let source = Reference::new(image.urn.path());
-                    let existing = self.live(&boot).filter(|_| request.reuse);
-                    let size_gb = match (existing.as_ref().map(|volume| &volume.spec), request.size_gb) {
-                        // A repeated launch keeps its volume, although a refresh may have enlarged the image since.
-                        (Some(Spec::BlockStorage(volume)), requested) => {
-                            volume.size_gb.min(requested.unwrap_or(u32::MAX))
-                        }
-                        // A requested size may be below the default, and is checked against the image's own size below.
-                        (_, Some(_)) => image.image_size_gb(),
-                        (_, None) => image.default_disk_size_gb(),
-                    };
-                    let spec =
-                        json!({ "sizeGB": size_gb, "skuRef": relative(&sku), "sourceImageRef": source });
-                    (vec![self.put(&boot, &spec)?], Some(login_name_of(&image)))
+                    cd = cd_of(&image);
+                    (vec![self.boot_volume_for(instance, request, &image)?], Some(login_name_of(&image)))
                 }
                 (None, Some(name), None, None) => {
                     if request.size_gb.is_some() {
@@ -240,6 +231,7 @@ impl Planner<'_> {
                     return Ok(BootSource {
                         volumes: vec![volume.urn.clone()],
                         login_name: self.login_name_in(&volume),
+                        cd,
                     });
                 }
                 (None, None, Some(name), None) => {
@@ -286,7 +278,31 @@ impl Planner<'_> {
         }
         let volumes = puts.iter().map(|put| put.urn.clone()).collect();
         puts.into_iter().try_for_each(|put| self.add(put, Some(instance), request))?;
-        Ok(BootSource { volumes, login_name })
+        Ok(BootSource { volumes, login_name, cd })
+    }
+
+    /// Returns the command that creates the boot volume for an image.
+    fn boot_volume_for(
+        &self,
+        instance: &Urn,
+        request: &Launch,
+        image: &Object,
+    ) -> Result<PutCommand, Refusal> {
+        let sku = self.sku(instance, Kind::StorageSku, "/volumeSku", request.volume_sku.as_deref())?;
+        let boot = instance.sibling(Kind::BlockStorage, &format!("{}-boot", instance.name()));
+        let existing = self.live(&boot).filter(|_| request.reuse);
+        let size_gb = match (existing.as_ref().map(|volume| &volume.spec), request.size_gb) {
+            // A repeated launch keeps its volume, although a refresh may have enlarged the image since.
+            (Some(Spec::BlockStorage(volume)), requested) => {
+                volume.size_gb.min(requested.unwrap_or(u32::MAX))
+            }
+            // A requested size may be below the default. The caller checks it against this minimum.
+            (_, Some(_)) => image.minimum_disk_size_gb(),
+            (_, None) => image.default_disk_size_gb(),
+        };
+        let mut put = self.put(&boot, &json!({ "sizeGB": size_gb, "skuRef": relative(&sku) }))?;
+        self.set_boot_image(&mut put, image)?;
+        Ok(put)
     }
 
     fn snapshot_source(&self, snapshot: &Object) -> CopySource {

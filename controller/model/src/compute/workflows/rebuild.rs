@@ -9,6 +9,7 @@ use rempart_api::workflow::{
 };
 use rempart_api::{Kind, Reference, Urn, login};
 
+use super::cd::cd_of;
 use super::launch::login_name_of;
 use crate::core::capacity::requirements;
 use crate::core::command::{BatchStep, PutCommand};
@@ -78,6 +79,13 @@ impl Plan<Rebuild, InstanceSpec> for Planner<'_> {
             request,
             request.image.as_ref().map(|_| login_name_of(&image)),
         )?;
+        if let Some(value) = cd_of(&image) {
+            self.attach_cd(urn, value)?;
+            self.warn(message!(
+                "cd.blank-volume",
+                "the new boot volume is blank; install its system on the graphical console"
+            ));
+        }
         let delete_old = !self.state().is_kept_by_snapshots(&old.urn);
         self.change_offline(
             &instance,
@@ -187,9 +195,9 @@ impl Planner<'_> {
         put.annotations.remove(ORIGINAL_IMAGE_ANNOTATION);
         if let Spec::BlockStorage(spec) = &mut put.spec {
             let spec = Arc::make_mut(spec);
-            spec.size_gb = spec.size_gb.max(image.image_size_gb());
-            spec.source_image_ref = Some(Box::new(Reference::new(image.urn.path())));
+            spec.size_gb = spec.size_gb.max(image.minimum_disk_size_gb());
         }
+        self.set_boot_image(&mut put, image)?;
         self.create(put, Some(&instance.urn))?;
 
         if let (Spec::Image(spec), Detail::Instance(detail)) = (&image.spec, &instance.detail)

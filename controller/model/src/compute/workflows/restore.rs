@@ -121,6 +121,7 @@ impl Plan<Box<Restore>, InstanceSpec> for Planner<'_> {
         put.annotations.clone_from(&original.annotations);
         if let Some(settings) = settings {
             apply_metadata(&mut put, &settings.metadata);
+            self.eject_unavailable_cd(&mut put);
             // cloud-init binds its network configuration to MAC addresses, and renews it only for a new instance-id.
             let macs = nics.iter().filter_map(|nic| match &self.state().get(nic)?.detail {
                 Detail::Nic(nic) => Some(nic.mac),

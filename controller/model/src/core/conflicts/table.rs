@@ -72,7 +72,10 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             | Rebuilding | Changing | RestoringSnapshot | CreatingImage | ImageAwaitingStop
             | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
-        Operation::UpgradeHardware | Operation::ChangeNics | Operation::AddRoutedAddress => match activity {
+        Operation::UpgradeHardware
+        | Operation::ChangeNics
+        | Operation::ChangeCd
+        | Operation::AddRoutedAddress => match activity {
             // The target was chosen and prepared for the current hardware and addresses.
             PreparingMigration | Transferring | StoppedForMigration => Refuse,
             Detaching | DetachingOverdue | Attaching | EnteringPool | AwaitingCapacity | Resizing

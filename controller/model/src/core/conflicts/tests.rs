@@ -28,6 +28,7 @@ fn idle(version: u32, is_running: bool) -> World {
     world.created(&backup, json!({"instanceRef": "vm"}));
     world.converge();
     world.back_up(&backup, BackupEvent::Stored(1));
+    world.add_iso("t1", "installer", 1);
     world.created(&volume("spare"), volume_spec(1));
     if !is_running {
         world.stop(&vm()).unwrap();
@@ -64,6 +65,7 @@ fn request(
         Operation::Rebuild => run(world, "rebuild", json!({})),
         Operation::RestoreInPlace => run(world, "restore", json!({"backup": "monday", "inPlace": true})),
         Operation::ChangeNics => run(world, "attach-nic", json!({"nic": name})),
+        Operation::ChangeCd => run(world, "attach-cd", json!({"image": "installer"})),
         Operation::ChangeBootVolume => (vm(), set(world, &vm(), "bootVolume", json!({"deviceRef": "spare"}))),
         Operation::ChangeDataVolumes => {
             (vm(), set(world, &vm(), "dataVolumes", json!([{"deviceRef": "spare"}])))

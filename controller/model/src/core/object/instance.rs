@@ -1,8 +1,10 @@
 //! Internal state of instances.
 
 use std::num::NonZeroU16;
+use std::sync::Arc;
 
 use rempart_api::compute::PowerState;
+use rempart_api::storage::BlobSpec;
 use rempart_api::{Timestamp, Urn};
 use serde::{Deserialize, Serialize};
 use thin_vec::ThinVec;
@@ -55,6 +57,8 @@ pub struct InstanceDetail {
     pub awaited: Option<Box<AwaitedChanges>>,
     /// The managed service that the guest runs, once its host has reported on it.
     pub service: Option<Box<ServiceDetail>>,
+    /// The content that the image in the CD drive had when it was attached.
+    pub cd: Option<Arc<BlobSpec>>,
 }
 
 impl InstanceDetail {
@@ -268,6 +272,7 @@ struct StoredInstance {
     incoming: Option<Box<IncomingPlacement>>,
     awaited: Option<Box<AwaitedChanges>>,
     service: Option<Box<ServiceDetail>>,
+    cd: Option<Arc<BlobSpec>>,
 }
 
 impl From<StoredInstance> for InstanceDetail {
@@ -294,6 +299,7 @@ impl From<StoredInstance> for InstanceDetail {
             replaced: stored.replaced,
             awaited: stored.awaited,
             service: stored.service,
+            cd: stored.cd,
         }
     }
 }
@@ -325,6 +331,7 @@ impl From<InstanceDetail> for StoredInstance {
             incoming,
             awaited: detail.awaited,
             service: detail.service,
+            cd: detail.cd,
         }
     }
 }

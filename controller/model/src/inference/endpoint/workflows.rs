@@ -199,7 +199,14 @@ impl Planner<'_> {
             spec["skuRef"] = relative(&self.sku(urn, Kind::InstanceSku, "/sku", Some(name))?);
         }
         if let Some(name) = &request.image {
-            spec["imageRef"] = json!(Reference::new(self.image(urn, name)?.urn.path()));
+            let image = self.image(urn, name)?;
+            if rempart_api::cd::is_iso(&image.annotations) {
+                return Err(Refusal::invalid_at(
+                    "/image",
+                    message!("cd.not-a-disk", "is an ISO image; choose a disk image"),
+                ));
+            }
+            spec["imageRef"] = json!(Reference::new(image.urn.path()));
         }
         if let Some(name) = &request.volume_sku {
             spec["storageSkuRef"] = relative(&self.sku(urn, Kind::StorageSku, "/volumeSku", Some(name))?);

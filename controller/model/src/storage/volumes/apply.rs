@@ -44,23 +44,7 @@ impl Tx {
         if let Some(image) = image
             && let (Spec::Image(spec), Detail::Image(image_detail)) = (&image.spec, &image.detail)
         {
-            if image_detail.is_incomplete()
-                && image_detail.download.is_some()
-                && image_detail.running_download().is_none()
-            {
-                let why = message!(
-                    "pull.volume",
-                    "the download of {} has failed; pull it again, or choose another image",
-                    image.urn
-                );
-                return Err(Refusal::conflict_at("/spec/sourceImageRef", why));
-            }
-            if image_detail.is_incomplete() {
-                let why = message!(
-                    "resource.incomplete",
-                    "{} is not ready; try again when it is active",
-                    image.urn
-                );
+            if let Some(why) = image_detail.why_incomplete(&image.urn) {
                 return Err(Refusal::conflict_at("/spec/sourceImageRef", why));
             }
             let needed_gb =

@@ -87,12 +87,14 @@ pub(super) fn request(state: &State, name: &'static str, pick: u8, choice: u16) 
         "delete" => return delete(state, pick, choice),
         "resize" => (instance()?, json!({"sku": (["s1", "s0", "s1", "s2"][choice.bits(0, 2)])})),
         "rebuild" => {
-            let image = (choice.bits(0, 2) > 0).then_some(IMAGE);
+            let image = [None, Some(IMAGE), Some(IMAGE), Some("installer")][choice.bits(0, 2)];
             (instance()?, json!({"image": image, "userData": (choice.bits(2, 2) == 3).then_some("#again")}))
         }
         "create-network" => (Urn::in_workspace(Kind::Network, "t1", choice.workspace(), "n1"), json!({})),
         "attach-nic" if choice.bits(0, 2) == 3 => (instance()?, json!({"nic": other(Kind::Nic)?.name()})),
         "attach-nic" => (instance()?, json!({"network": choice.network()})),
+        "attach-cd" => (instance()?, json!({"image": "installer"})),
+        "eject-cd" => (instance()?, json!({})),
         "detach-nic" => {
             let nic = existing(state, Kind::Nic, pick)?;
             let user = state.referrers(&nic).next()?.urn.clone();

@@ -1,0 +1,68 @@
+//! The CD drives of a domain. They are on q35's own SATA controller, for which every installer has a driver.
+
+use super::disks::Boot;
+use super::domain::Empty;
+use super::{DefinitionError, print, writable_path};
+use serde::Serialize;
+use std::path::Path;
+
+/// The start of the serials of our drives. A drive that was attached manually is left alone.
+pub(super) const SERIAL_PREFIX: &str = "rempart-cd-";
+
+#[derive(Debug, Serialize)]
+#[serde(rename = "disk")]
+pub(super) struct CdDrive<'a> {
+    #[serde(rename = "@type")]
+    kind: &'static str,
+    #[serde(rename = "@device")]
+    device: &'static str,
+    driver: Driver,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    source: Option<Source<'a>>,
+    target: Target,
+    readonly: Empty,
+    serial: String,
+    boot: Boot,
+}
+
+#[derive(Debug, Serialize)]
+struct Driver {
+    #[serde(rename = "@name")]
+    name: &'static str,
+    #[serde(rename = "@type")]
+    format: &'static str,
+}
+
+#[derive(Debug, Serialize)]
+struct Source<'a> {
+    #[serde(rename = "@file")]
+    file: &'a str,
+}
+
+/// The name determines the SATA port: `sda` is the first one.
+#[derive(Debug, Serialize)]
+struct Target {
+    #[serde(rename = "@dev")]
+    name: String,
+    #[serde(rename = "@bus")]
+    bus: &'static str,
+}
+
+/// Writes the element that changes the CD of a running guest.
+pub fn write_cd_drive(drive: u8, image: Option<&Path>) -> Result<String, DefinitionError> {
+    print(&cd_drive(drive, image)?)
+}
+
+pub(super) fn cd_drive(drive: u8, image: Option<&Path>) -> Result<CdDrive<'_>, DefinitionError> {
+    Ok(CdDrive {
+        kind: "file",
+        device: "cdrom",
+        driver: Driver { name: "qemu", format: "raw" },
+        source: image.map(|path| writable_path("CD path", path)).transpose()?.map(|file| Source { file }),
+        target: Target { name: format!("sd{}", char::from(b'a' + drive)), bus: "sata" },
+        readonly: Empty {},
+        serial: format!("{SERIAL_PREFIX}{drive}"),
+        // The boot volume comes first. While it is blank, the firmware goes on to the installer.
+        boot: Boot { order: 2 + u32::from(drive) },
+    })
+}

@@ -1,0 +1,55 @@
+//! A user uploads an ISO image, starts its installer, and ejects and attaches the CD.
+
+use rempart_api::{Kind, Urn};
+use rempart_tests::{Lab, installer_image, instance};
+
+use super::chromium::{Browser, run_web_script};
+use super::{Fixture, SCREEN_IS_LIT};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_uploaded_iso_boots_on_the_screen_and_can_be_ejected() {
+    run_web_script(&[]);
+    let iso = installer_image().expect("the installer");
+    let fixture = Fixture { lab: Lab::open(1).await, browser: Browser::open("en").await, replica: 1 };
+    let browser = &fixture.browser;
+    fixture.lab.cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
+    browser.go(&fixture.sign_in_link("alice").await).await;
+    browser.sees("Workspaces").await;
+    fixture.go("/t/acme/w/w/new-instance").await;
+    browser.fill("Boot from", "Install from an ISO").await;
+    browser.sees("No ISO image is available").await;
+    browser.click("Upload an ISO file, or add one from a URL").await;
+    browser.click("Upload image").await;
+    browser.fill("Name", "installer").await;
+    browser.select_file("Image file", &iso).await;
+    browser.sees("Instances use it as a CD").await;
+    fixture.confirm("Upload image").await;
+    let image = Urn::in_tenant(Kind::Image, "acme", "installer");
+    fixture.status(&image, "to be active", |status| status["state"] == "active").await;
+    browser.sees("ISO\tamd64").await;
+
+    fixture.go("/t/acme/w/w/new-instance").await;
+    browser.fill("Name", "db").await;
+    let is_absent = "return !document.querySelector('.launch').textContent.includes('installer')";
+    browser.wait_until("only disk images", is_absent).await;
+    browser.fill("Boot from", "Install from an ISO").await;
+    browser.fill("Network", "No network").await;
+    browser.sees("Set during the installation").await;
+    browser.click("Create").await;
+    browser.sees("Ctrl Alt Del").await;
+    fixture.status(&instance("db"), "to run", |status| status["powerState"] == "on").await;
+    browser.wait_until("the guest's screen", SCREEN_IS_LIT).await;
+    browser.sees("Change CD").await;
+
+    browser.click("db").await;
+    browser.sees("Use the graphical console to install").await;
+    browser.click("Eject CD").await;
+    browser.sees("The CD installer will be ejected").await;
+    fixture.confirm("Eject CD").await;
+    browser.sees("alice ejected the CD of instance db").await;
+    browser.click("Attach CD").await;
+    browser.sees("ISO image").await;
+    fixture.confirm("Attach").await;
+    browser.sees("alice attached a CD to instance db").await;
+    browser.sees("Eject CD").await;
+}

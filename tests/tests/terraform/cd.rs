@@ -1,0 +1,48 @@
+//! The manual's configuration for an ISO image works on a real host, beside changes by the CLI.
+
+use rempart_api::cd::CD;
+use rempart_tests::{installer_image, instance, released_programs, stdout_of, tenant_command};
+
+use crate::migration::scenario::rempart;
+use crate::terraform::driver::{TerraformCli, has_terraform};
+use crate::traffic::fixture::Fixture;
+
+const MANUAL: &str = include_str!("../../../docs/using/iso.md");
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cd_is_managed_only_by_a_configuration_that_names_it() {
+    let Some(released) = released_programs("cbd8cd2c").filter(|_| has_terraform()) else { return };
+    let fixture = Fixture::open_hosts(1, 1, |_, _| {}).await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let example = MANUAL.split("```").find_map(|block| block.strip_prefix("hcl")).expect("an example");
+    let cli = TerraformCli::for_cluster(&fixture.cluster, dir.path(), example);
+    cli.edit("debian-netinst.iso", &installer_image().expect("the installer").to_string_lossy());
+    cli.edit("size_gb = 40", "size_gb = 1");
+    let assert_cd = async |expected: Option<&str>| {
+        let extensions = fixture.alice.get(&instance("db-1")).await.expect("it exists").extensions;
+        assert_eq!(extensions.unwrap_or_default().get(CD).map(String::as_str), expected);
+    };
+    let output = cli.succeeds("apply -auto-approve");
+    assert!(!output.contains("would currently refuse"), "{output}");
+    assert_cd(Some("debian-installer")).await;
+    for (from, to, expected) in
+        [("rempart_image.installer.name", "\"\"", Some("")), ("extensions  =", "# ", None)]
+    {
+        cli.edit(from, to);
+        cli.succeeds("apply -auto-approve");
+        cli.assert_empty_plan();
+        assert_cd(expected).await;
+    }
+
+    rempart(&fixture, "cd attach db-1 debian-installer --timeout 120");
+    cli.assert_empty_plan();
+    for line in ["label instance db-1 by=older-cli -w w", "audit"] {
+        let current = tenant_command(&fixture.cluster, dir.path(), line);
+        let environment = current.get_envs().filter_map(|(name, value)| Some((name, value?)));
+        stdout_of(
+            std::process::Command::new(released.join("rempart")).args(current.get_args()).envs(environment),
+        );
+    }
+    cli.succeeds("apply -auto-approve");
+    assert_cd(Some("debian-installer")).await;
+}
