@@ -21,6 +21,7 @@ export const tenant = {
   useInstalledAccount: "Use the graphical console to install a system, or to log in with the account that its installer created.",
   screenAfterStart: "The screen will appear as soon as the instance is running.",
   attachCd: "Attach CD",
+  confirmAttachCd: "Attach",
   changeCd: "Change CD",
   ejectCd: "Eject CD",
   ejectCdHint: (image: string) => `The CD ${image} will be ejected, even if the guest is still using it.`,

@@ -26,7 +26,8 @@ export const tenant: typeof en = {
   useInstalledAccount:
     "Utilisez la console graphique pour installer un système, ou pour vous connecter avec le compte créé à l’installation.",
   screenAfterStart: "L’écran s’affichera dès que l’instance sera allumée.",
-  attachCd: "Attacher un CD",
+  attachCd: "Insérer un CD",
+  confirmAttachCd: "Insérer",
   changeCd: "Changer de CD",
   ejectCd: "Éjecter le CD",
   ejectCdHint: (image) => `Le CD ${image} sera éjecté, même si le système l’utilise encore.`,

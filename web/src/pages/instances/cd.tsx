@@ -44,7 +44,7 @@ function AttachCd({ view, kind }: Props) {
     <WorkflowButton
       label={cdOf(view) ? t.changeCd : t.attachCd}
       kind={kind}
-      confirm={t.attach}
+      confirm={t.confirmAttachCd}
       requires={writePermission(ref)}
       disabledReason={isEmpty ? t.noIsoImages : problem}
       request={image ? workflowRequest(ref, "attach-cd", { image }) : undefined}

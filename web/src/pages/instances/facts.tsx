@@ -26,6 +26,8 @@ interface FactsProps {
 export function Facts({ view, nics, publicAddresses, size, boot }: FactsProps) {
   const { metadata, spec, status } = view;
   const isManaged = Boolean(managerOf(view));
+  // A volume that was restored, or installed from an ISO image, has no source image.
+  const image = boot?.spec.sourceImageRef?.resource ?? boot?.annotations?.["rempart.original-image"];
   return (
     <dl class="facts">
       {publicAddresses.length > 0 && (
@@ -48,7 +50,7 @@ export function Facts({ view, nics, publicAddresses, size, boot }: FactsProps) {
         {size ? describeSize(size.spec) : nameOf(spec.skuRef.resource)} {!isManaged && <Resize view={view} size={size} />}
       </Fact>
       <Fact term={t.zone}>{spec.zone}</Fact>
-      <Fact term={t.image}>{nameOf(boot?.spec.sourceImageRef?.resource ?? "")}</Fact>
+      <Fact term={t.image}>{nameOf(image ?? "")}</Fact>
       {!isManaged && (
         <Fact term="CD">
           {cdOf(view) || t.none} <CdButtons view={view} kind="quiet" />
