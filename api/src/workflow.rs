@@ -56,6 +56,15 @@ pub const NETWORK_OWNER_ANNOTATION: &str = "rempart.run.made-for";
 /// rebuild uses it by default.
 pub const ORIGINAL_IMAGE_ANNOTATION: &str = "rempart.original-image";
 
+/// Returns the image that [`ORIGINAL_IMAGE_ANNOTATION`] names, unless its value is malformed.
+pub fn original_image(annotations: &StringMap) -> Option<Urn> {
+    let (tenant, name) = annotations.get(ORIGINAL_IMAGE_ANNOTATION)?.split_once('/')?;
+    [tenant, name]
+        .iter()
+        .all(|part| crate::check_name(part).is_ok())
+        .then(|| Urn::in_tenant(Kind::Image, tenant, name))
+}
+
 /// Annotation of a volume that a rebuild or a restore in place created: the names of its predecessors, the first one first, separated
 /// by commas.
 pub const REPLACES_ANNOTATION: &str = "rempart.replaces";

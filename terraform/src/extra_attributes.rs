@@ -65,7 +65,7 @@ pub fn add_to(kind: Kind, spec: &mut Vec<Attribute>) {
                 volume.description = "Source volume, as an alternative to a file.".to_owned();
             }
             let description =
-                "A qcow2 or raw disk image to upload. `rempart image upload` supports other formats.";
+                "A qcow2, raw or ISO file to upload. `rempart image upload` supports other formats.";
             spec.push(own("source_file", Type::Text, Presence::Optional, description));
             let description = "SHA-256 of the source file.";
             spec.push(own("source_sha256", Type::Text, Presence::Computed, description).immutable());

@@ -75,7 +75,7 @@ impl Lifecycle<'_> {
             Ok(view) if is_recreated(known, &view) => (None, vec![recreated(&urn)]),
             Ok(mut view) => {
                 settings::hide_unmanaged(known, &mut view);
-                restored::add_source_image(known, &mut view);
+                restored::add_source_image(self.client, known, &mut view).await;
                 let mut found = self.to_state(known, &urn, &view);
                 for secret in secrets(self.resource).filter(|_| is_untraced) {
                     found.insert(secret.name.clone(), Value::Null);

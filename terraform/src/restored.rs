@@ -3,10 +3,12 @@
 //! Invariants: such a configuration never replaces a restored volume, and never takes a rebuilt or restored volume off its instance.
 
 use rempart_api::backup::RESTORED_FROM;
+use rempart_api::cd::is_iso;
 use rempart_api::client::Client;
 use rempart_api::settings::is_creation_only;
 use rempart_api::workflow::{
-    NETWORK_OWNER_ANNOTATION, ORIGINAL_IMAGE_ANNOTATION, OWNER_ANNOTATION, REPLACES_ANNOTATION, predecessors,
+    NETWORK_OWNER_ANNOTATION, ORIGINAL_IMAGE_ANNOTATION, OWNER_ANNOTATION, REPLACES_ANNOTATION,
+    original_image, predecessors,
 };
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::Value as Json;
@@ -52,15 +54,17 @@ pub fn relabels_source(prior: &Object, planned: &Value) -> bool {
 }
 
 /// Gives a restored volume the image of its original, which the server keeps only in an annotation.
-pub fn add_source_image(known: &Object, view: &mut ResourceView) {
+pub async fn add_source_image(client: &Client, known: &Object, view: &mut ResourceView) {
     if !view.extensions.as_ref().is_some_and(|all| all.contains_key(RESTORED_FROM)) {
         return;
     }
-    let original =
-        view.annotations.as_ref().and_then(|all| all.get(ORIGINAL_IMAGE_ANNOTATION)?.split_once('/'));
-    view.spec["sourceImageRef"] = match original.filter(|_| is_import(known)) {
-        Some((tenant, name)) => Urn::in_tenant(Kind::Image, tenant, name).to_string().into(),
-        None => known.get(SOURCE_IMAGE).and_then(Value::text).into(),
+    let is_installer = |image: ResourceView| image.annotations.as_ref().is_some_and(is_iso);
+    view.spec["sourceImageRef"] = match view.annotations.as_ref().and_then(original_image) {
+        // The original of a volume that was installed from an ISO image was created blank.
+        Some(image) if is_import(known) && !client.get(&image).await.is_ok_and(is_installer) => {
+            image.to_string().into()
+        }
+        _ => known.get(SOURCE_IMAGE).and_then(Value::text).into(),
     };
 }
 

@@ -4,13 +4,12 @@ use rempart_api::Kind;
 use rempart_api::cd::{AttachCd, EjectCd};
 use rempart_api::workflow::Workflow;
 
-use crate::args::WaitOptions;
 use crate::commands::launch::image_name;
 use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::wait::{self, Goal};
-use crate::plumbing::workflow::{self, DryRunOption};
+use crate::plumbing::workflow::{self, InstanceArgs};
 
 /// Subcommands of `cd`.
 #[derive(Debug, clap::Subcommand)]
@@ -34,18 +33,6 @@ To install a system from an ISO image: rempart run NAME --image IMAGE"
     /// Empty the CD drive of an instance, even if its guest has locked the tray
     #[command(visible_alias = "detach", after_help = "Example: rempart cd eject web-1")]
     Eject(InstanceArgs),
-}
-
-/// Arguments of both subcommands.
-#[derive(Debug, clap::Args)]
-pub(crate) struct InstanceArgs {
-    /// Name of the instance
-    #[arg(value_parser = argument::target)]
-    instance: String,
-    #[command(flatten)]
-    dry_run: DryRunOption,
-    #[command(flatten)]
-    wait_options: WaitOptions,
 }
 
 pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {

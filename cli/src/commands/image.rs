@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use clap::{Subcommand, ValueEnum};
-use rempart_api::cd::{IMAGE_TYPE, ISO};
+use rempart_api::cd::{self, IMAGE_TYPE, ISO};
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
@@ -72,9 +72,9 @@ pub(crate) struct Upload {
     /// Boot firmware
     #[arg(long, default_value = "uefi")]
     boot: Boot,
-    /// Tool that configures the guest at first boot
-    #[arg(long, default_value = "cloudinit-22")]
-    initializer: Initializer,
+    /// Tool that configures the guest at first boot (default: cloudinit-22, or none for an ISO file)
+    #[arg(long)]
+    initializer: Option<Initializer>,
     /// Login name for rempart ssh (default: guessed from the image's name)
     #[arg(long, value_name = "USER", value_parser = login::parse)]
     login_name: Option<String>,
@@ -127,7 +127,7 @@ impl Upload {
             format: Some(disk.format),
             arch: Arch::Amd64,
             boot: Boot::Bios,
-            initializer: Initializer::CloudInit22,
+            initializer: None,
             login_name: None,
             volume_sku: None,
             create_workspace: false,
@@ -171,7 +171,7 @@ pub(crate) async fn ensure_image(
     let disk = source.prepare(session.screen).await?;
     let digest = disk.digest(session.screen).await?;
     session.screen.note(&format!("SHA-256 {digest}"));
-    if exists_with_digest(session, &image, &digest).await? {
+    if exists_with_digest(session, &image, &digest, disk.is_iso).await? {
         session.screen.note(&format!("{} already exists with the same content.", full_name(&image)));
     } else {
         create_image(session, upload, &disk, &digest, (&image, &volume)).await?;
@@ -196,14 +196,14 @@ fn staging_mark(volume: &ResourceView) -> Option<&str> {
 }
 
 /// Returns whether the image exists with this digest.
-async fn exists_with_digest(session: &Session<'_>, image: &Urn, digest: &str) -> Result<bool> {
+async fn exists_with_digest(session: &Session<'_>, image: &Urn, digest: &str, is_iso: bool) -> Result<bool> {
     let Some(view) = session.find(image).await? else { return Ok(false) };
     if view.metadata.deleted_at.is_some() {
         return Err(Failure::new(Exit::Refused, format!("{} is being deleted", full_name(image)))
             .next("Wait until it is deleted, or choose another name"));
     }
     match view.annotations.as_ref().and_then(|all| all.get(DIGEST_ANNOTATION)) {
-        Some(other) if other == digest => Ok(true),
+        Some(other) if other == digest => check_type(image, &view, is_iso).map(|()| true),
         _ => Err(Failure::new(
             Exit::Refused,
             format!("{} already exists and was not created from this file", full_name(image)),
@@ -213,6 +213,18 @@ async fn exists_with_digest(session: &Session<'_>, image: &Urn, digest: &str) ->
             image.name()
         ))),
     }
+}
+
+/// Fails if an ISO image is requested where a disk image exists. The reverse fails too.
+fn check_type(image: &Urn, existing: &ResourceView, is_iso: bool) -> Result<()> {
+    if existing.annotations.as_ref().is_some_and(cd::is_iso) == is_iso {
+        return Ok(());
+    }
+    let (kind, next) = match is_iso {
+        true => ("a disk image", "Choose another name, or pass --format raw to keep it"),
+        false => ("an ISO image", "Choose another name, or delete it first"),
+    };
+    Err(Failure::new(Exit::Refused, format!("{} already exists as {kind}", full_name(image))).next(next))
 }
 
 async fn create_image(
@@ -244,11 +256,14 @@ async fn create_image(
         "blockStorageRef": { "resource": source },
         "cpuArchitecture": word(&upload.arch),
         "boot": word(&upload.boot).to_uppercase(),
-        "initializer": word(&upload.initializer),
+        "initializer": word(&Initializer::CloudInit22),
     });
     let mut body = json!({ "annotations": { DIGEST_ANNOTATION: digest }, "spec": spec });
     if disk.is_iso {
         mark_as_iso(&mut body);
+    }
+    if let Some(initializer) = &upload.initializer {
+        body["spec"]["initializer"] = json!(word(initializer));
     }
     if let Some(name) = &upload.login_name {
         body["annotations"][login::ANNOTATION] = json!(name);
@@ -261,12 +276,12 @@ async fn create_image(
     });
     if created?.is_some() {
         // The image was created concurrently.
-        exists_with_digest(session, image, digest).await?;
+        exists_with_digest(session, image, digest, disk.is_iso).await?;
     }
     Ok(())
 }
 
-/// Makes `body` that of an ISO image, whose installer configures the guest.
+/// Marks `body` as an ISO image, whose installer configures the guest.
 fn mark_as_iso(body: &mut Value) {
     body["annotations"][IMAGE_TYPE] = json!(ISO);
     body["spec"]["initializer"] = json!("none");

@@ -3,12 +3,11 @@
 use rempart_api::Kind;
 use rempart_api::workflow::{AttachNic, ChangeAction, DetachNic, Workflow};
 
-use crate::args::WaitOptions;
 use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::wait::{self, Goal};
-use crate::plumbing::workflow::{self, DryRunOption};
+use crate::plumbing::workflow::{self, InstanceArgs};
 
 /// Subcommands of `nic`.
 #[derive(Debug, clap::Subcommand)]
@@ -45,18 +44,6 @@ guest gets the NIC by hot-plug, and must configure it, usually with DHCP.")]
         #[arg(value_parser = argument::name)]
         nic: String,
     },
-}
-
-/// Arguments of both subcommands.
-#[derive(Debug, clap::Args)]
-pub(crate) struct InstanceArgs {
-    /// Name of the instance
-    #[arg(value_parser = argument::target)]
-    instance: String,
-    #[command(flatten)]
-    dry_run: DryRunOption,
-    #[command(flatten)]
-    wait_options: WaitOptions,
 }
 
 pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {

@@ -8,7 +8,7 @@ mod refusal;
 use rempart_api::workflow::{Change, ChangeAction, Mode, Plan, Workflow};
 use rempart_api::{ErrorCode, Kind, Urn};
 
-use crate::args::Consent;
+use crate::args::{Consent, WaitOptions};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::kinds::word;
 use crate::plumbing::legacy::LegacyOptions;
@@ -16,7 +16,7 @@ use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::table::{self, Cell};
 use crate::plumbing::wording::with_full_names;
-use crate::plumbing::{addresses, legacy, output};
+use crate::plumbing::{addresses, argument, legacy, output};
 
 /// The `--dry-run` option of commands that call a workflow.
 #[derive(Debug, Clone, Copy, Default, clap::Args)]
@@ -24,6 +24,18 @@ pub(crate) struct DryRunOption {
     /// List the changes without making them
     #[arg(long)]
     pub(crate) dry_run: bool,
+}
+
+/// The common arguments of commands that call a workflow on an instance.
+#[derive(Debug, clap::Args)]
+pub(crate) struct InstanceArgs {
+    /// Name of the instance
+    #[arg(value_parser = argument::target)]
+    pub(crate) instance: String,
+    #[command(flatten)]
+    pub(crate) dry_run: DryRunOption,
+    #[command(flatten)]
+    pub(crate) wait_options: WaitOptions,
 }
 
 /// Returns the changes that a workflow would make. Prints nothing.

@@ -35,7 +35,7 @@ impl CompromisedHost {
     async fn is_refused(&self, blob: &Blob, when: &str) {
         let refused = self.read(blob).await.expect_err(when);
         assert_eq!(refused.code(), Code::PermissionDenied, "{when}: {refused:?}");
-        assert!(refused.message().contains("no volume bound to host h1"), "{when}: {refused:?}");
+        assert!(refused.message().contains("on host h1 uses this blob"), "{when}: {refused:?}");
     }
 }
 

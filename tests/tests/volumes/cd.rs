@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use rempart_api::console::ConsoleKind;
-use rempart_tests::{SeededRng, installer_image};
+use rempart_tests::{SeededRng, installer_image, tenant_command};
 
 use super::backups::verified;
 use super::export::succeeds;
@@ -74,6 +74,12 @@ async fn installed_guest_keeps_its_cd_through_migrations_and_a_recovery() {
         in_guest(&lab, READ_CD, &format!("label-{name}")).await;
     }
 
+    for line in ["snapshot create installed --instance web", "snapshot image installed copy"] {
+        rempart(&lab, home, line);
+    }
+    let copy = lab.view(&Urn::in_tenant(Kind::Image, "acme", "copy")).await.expect("an image");
+    assert_eq!([&copy.spec["initializer"], &copy.spec["boot"]], ["none", "BIOS"]);
+
     delete(&lab, &Urn::in_tenant(Kind::Image, "acme", "second")).await;
     other.migrate(&mut lab, MigrationKind::Live, &mut rng).await;
     in_guest(&lab, READ_CD, "label-second").await;
@@ -114,6 +120,14 @@ async fn import_attaches_a_cd_if_its_image_is_exported() {
     rempart(&lab, home, "run web --image tools --size-gb 1 --no-network --no-start --timeout 120");
     succeeds(&lab, home, "export tenant");
     rempart(&lab, home, "export workspace");
+    delete(&lab, &Urn::in_tenant(Kind::Image, "acme", "tools")).await;
+    rempart(&lab, home, "image upload cd.iso --name tools --format raw");
+    let again = tenant_command(&lab.cluster, home, "image upload cd.iso --name tools -w w")
+        .output()
+        .expect("it runs");
+    assert!(String::from_utf8_lossy(&again.stderr).contains("already exists as a disk image"), "{again:?}");
+    let plan = succeeds(&lab, home, "import workspace -w other --dry-run");
+    assert!(plan.contains("is a disk image"), "{plan}");
     delete(&lab, &Urn::in_tenant(Kind::Image, "acme", "tools")).await;
     for (export, expected) in [("workspace", ""), ("tenant", "tools")] {
         succeeds(&lab, home, &format!("import {export} -w of-{export}"));

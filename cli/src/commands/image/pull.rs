@@ -3,13 +3,14 @@
 use std::ops::ControlFlow;
 
 use clap::ValueEnum;
+use rempart_api::cd::{IMAGE_TYPE, ISO};
 use rempart_api::image::{self, Distribution, DownloadState};
 use rempart_api::storage::ImageStatus;
 use rempart_api::{Kind, Phase, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use super::file::FileFormat;
-use super::{Arch, Boot, Initializer, mark_as_iso, word};
+use super::{Arch, Boot, Initializer, check_type, mark_as_iso, word};
 use crate::args::WaitOptions;
 use crate::commands::change::{modify, modify_if_different};
 use crate::commands::ssh::login;
@@ -235,19 +236,24 @@ async fn pull_again(session: &Session<'_>, pull: &Pull, urn: &Urn, existing: &Re
         )
         .next("Choose another name with --name, or delete it first"));
     };
-    let source = match pull.name {
-        Some(_) => pull.new_image(session).await?["spec"]["source"].take(),
-        None => existing.spec["source"].clone(),
+    let requested = match pull.name {
+        Some(_) => pull.new_image(session).await?,
+        None => json!({ "spec": existing.spec }),
     };
+    let source = &requested["spec"]["source"];
     let url = &source["url"];
     // An image without content can get any source. A signed URL has a new query each time.
     let has_content = output::status(existing).is_some_and(|status| status.state == Phase::Active);
-    if has_content && url.as_str().and_then(|url| url.split('?').next()) != old_url.split('?').next() {
+    let is_other_file = url.as_str().and_then(|url| url.split('?').next()) != old_url.split('?').next();
+    if has_content && is_other_file {
         return Err(Failure::new(
             Exit::Refused,
             format!("{} already exists with another source", full_name(urn)),
         )
         .next(format!("Choose another name, or change its source: rempart edit image {}", urn.name())));
+    }
+    if pull.iso || pull.format.is_some() || is_other_file {
+        check_type(urn, existing, pull.iso || requested["annotations"][IMAGE_TYPE] == ISO)?;
     }
     modify(session, urn, |body| {
         for field in ["url", "checksum"].into_iter().chain((!has_content).then_some("format")) {

@@ -4,26 +4,49 @@ use rempart_api::Urn;
 use rempart_api::cd::{self, CD};
 use serde_json::Value;
 
-use super::dangling::exists;
+use super::images::PlannedImage;
+use super::preflight::accepts_extensions;
 use crate::plumbing::failure::Result;
 use crate::plumbing::session::{Session, full_name};
 
-/// Empties the drive if its image is neither `planned` nor present. Returns what the instance then loses.
-pub(super) async fn eject_missing(
+/// The effect of an import on an instance's CD.
+pub(super) enum ImportedCd {
+    /// The drive keeps its content, which needs this many GB of quota.
+    Kept(u64),
+    /// The instance loses what this text names.
+    Lost(String),
+}
+
+/// Empties the drive if its ISO image is neither `planned` nor present, and removes it if the cluster has no CD drives.
+pub(super) async fn fit(
     session: &Session<'_>,
-    planned: &[(Urn, bool)],
+    planned: &[PlannedImage],
     instance: &Urn,
     body: &mut Value,
-) -> Result<Option<String>> {
-    let Some(image) = body["extensions"][CD].as_str().and_then(|value| cd::image(instance.tenant(), value))
-    else {
-        return Ok(None);
-    };
-    if planned.iter().any(|(urn, _)| *urn == image) || exists(session, &image).await? {
-        return Ok(None);
+) -> Result<ImportedCd> {
+    let Some(value) = body["extensions"][CD].as_str() else { return Ok(ImportedCd::Kept(0)) };
+    let image = cd::image(instance.tenant(), value);
+    if !accepts_extensions(session, instance, ejected(body)).await? {
+        body["extensions"].as_object_mut().and_then(|all| all.remove(CD));
+        return Ok(ImportedCd::Lost("its CD drive, which needs cluster version 6".to_owned()));
     }
+    let Some(image) = image else { return Ok(ImportedCd::Kept(0)) };
+    if let Some((content, ..)) = planned.iter().find(|one| one.urn == image).and_then(|one| one.new.as_ref())
+    {
+        return Ok(ImportedCd::Kept(content.file.virtual_size_bytes.div_ceil(1 << 30)));
+    }
+    let cause = match session.find(&image).await {
+        Ok(Some(view)) if view.annotations.as_ref().is_some_and(cd::is_iso) => {
+            let size_mb = view.status.and_then(|status| status["sizeMB"].as_u64());
+            return Ok(ImportedCd::Kept(size_mb.unwrap_or_default().div_ceil(1 << 10)));
+        }
+        Ok(Some(_)) => "is a disk image",
+        Ok(None) => "does not exist",
+        Err(failure) if failure.forbidden => "is not available to you",
+        Err(failure) => return Err(failure),
+    };
     *body = ejected(body);
-    Ok(Some(format!("its CD, because {} does not exist", full_name(&image))))
+    Ok(ImportedCd::Lost(format!("its CD, because {} {cause}", full_name(&image))))
 }
 
 /// Returns `body` with an empty drive, if it has one.

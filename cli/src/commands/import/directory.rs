@@ -33,6 +33,7 @@ struct ImportPlan<'a> {
     session: &'a Session<'a>,
     import: &'a Import,
     manifest: &'a Manifest,
+    images: &'a [images::PlannedImage],
     catalog: TargetCatalog,
     keeps_identity: bool,
     /// The NICs that have the MAC address of the export.
@@ -66,6 +67,7 @@ pub(super) async fn run(
         session,
         import,
         manifest,
+        images: &images,
         catalog: TargetCatalog::fetch(session).await?,
         keeps_identity: preflight::keeps_identity(session).await?,
         same_macs: BTreeSet::new(),
@@ -209,8 +211,13 @@ impl ImportPlan<'_> {
             Some(disk) => Some(self.content(&urn, &mut body, disk).await?),
             None => None,
         };
-        let lost_cd = cd::eject_missing(self.session, &self.resources, &urn, &mut body).await?;
-        for loss in self.keep_identity(from, &urn, &mut body).await?.into_iter().chain(lost_cd) {
+        let mut losses = self.keep_identity(from, &urn, &mut body).await?;
+        match cd::fit(self.session, self.images, &urn, &mut body).await? {
+            cd::ImportedCd::Kept(0) => {}
+            cd::ImportedCd::Kept(size_gb) => self.needs.push((urn.clone(), Countable::StorageGb, size_gb)),
+            cd::ImportedCd::Lost(loss) => losses.push(loss),
+        }
+        for loss in losses {
             self.print_line(&format!("{name} does not keep {loss}"))?;
         }
         if existing.is_none() {

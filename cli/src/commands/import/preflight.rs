@@ -33,12 +33,17 @@ type Write = (Urn, Value);
 pub(super) async fn keeps_identity(session: &Session<'_>) -> Result<bool> {
     let volume = session.urn(Kind::BlockStorage, "import-probe")?;
     let body = json!({ "extensions": { SERIAL: "0".repeat(20) }, "spec": { "sizeGB": 1, "skuRef": { "resource": "skus/any" } } });
-    match session.client.dry_run(&with_workspaces(session, vec![(volume.clone(), body)]).await?).await {
+    accepts_extensions(session, &volume, body).await
+}
+
+/// Returns whether the server knows all extensions in `body`.
+pub(super) async fn accepts_extensions(session: &Session<'_>, urn: &Urn, body: Value) -> Result<bool> {
+    match session.client.dry_run(&with_workspaces(session, vec![(urn.clone(), body)]).await?).await {
         Ok(problems) => {
             Ok(!problems.iter().flatten().any(|problem| problem.code() == Some(ErrorCode::UnknownExtension)))
         }
         Err(error) if error.status() == Some(404) => Ok(false),
-        Err(error) => Err(session.failure("try", &volume, &error)),
+        Err(error) => Err(session.failure("try", urn, &error)),
     }
 }
 

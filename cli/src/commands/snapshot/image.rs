@@ -2,7 +2,8 @@
 
 use rempart_api::portability::FIRMWARE;
 use rempart_api::snapshot::COPIED_FROM;
-use rempart_api::{Kind, Reference, Urn};
+use rempart_api::workflow::original_image;
+use rempart_api::{Kind, Reference, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use super::{show, volumes};
@@ -41,14 +42,14 @@ pub(super) async fn run(session: &Session<'_>, new: &NewImage) -> Result<()> {
             .next(format!("Its volumes: {}", names.join(", "))));
     };
     let view = session.get(source).await?;
-    if view.status.is_some_and(|status| status["encrypted"] == true) {
+    if view.status.as_ref().is_some_and(|status| status["encrypted"] == true) {
         return Err(Failure::usage(format!("{} is encrypted, but images are not", full_name(source))).next(
             "To create an image anyway, first copy it to an unencrypted SKU: rempart snapshot copy --help",
         ));
     }
     let copy = session.urn(Kind::BlockStorage, &format!("{}-for-image", new.to))?;
     let boot = new.boot.as_ref().or(view.extensions.as_ref().and_then(|all| all.get(FIRMWARE)));
-    let mut body = image_body(session, source, &view.spec, boot.map(String::as_str)).await?;
+    let mut body = image_body(session, source, &view, boot.map(String::as_str)).await?;
     body["spec"]["blockStorageRef"] = json!(Reference::to_urn(&copy));
     let from = format!("{}/{}", snapshot.name(), source.name());
     let spec = json!({ "sizeGB": view.spec["sizeGB"], "skuRef": view.spec["skuRef"] });
@@ -69,9 +70,17 @@ pub(super) async fn run(session: &Session<'_>, new: &NewImage) -> Result<()> {
     show(session, Kind::Image, &view)
 }
 
-/// Returns the new image's description, based on the volume's source image.
-async fn image_body(session: &Session<'_>, volume: &Urn, spec: &Value, boot: Option<&str>) -> Result<Value> {
-    let origin = match referred(&spec["sourceImageRef"], Kind::Image, volume) {
+/// Returns the new image's description, based on the image that the volume's system came from.
+async fn image_body(
+    session: &Session<'_>,
+    volume: &Urn,
+    view: &ResourceView,
+    boot: Option<&str>,
+) -> Result<Value> {
+    let source = referred(&view.spec["sourceImageRef"], Kind::Image, volume);
+    // An imported volume can name an image of another tenant.
+    let is_visible = |image: &Urn| [volume.tenant(), "public"].contains(&image.tenant());
+    let origin = match source.or_else(|| original_image(view.annotations.as_ref()?).filter(is_visible)) {
         Some(urn) => session.find(&urn).await?,
         None => None,
     };
@@ -88,6 +97,8 @@ async fn image_body(session: &Session<'_>, volume: &Urn, spec: &Value, boot: Opt
             .next("Specify --boot uefi or --boot bios"));
         }
     };
+    // The new image has the volume's content, and must not be downloaded from the URL of its origin.
+    body["spec"].as_object_mut().and_then(|spec| spec.remove("source"));
     if let Some(boot) = boot {
         body["spec"]["boot"] = json!(boot.to_uppercase());
     }

@@ -79,7 +79,7 @@ impl State {
         if content.size_bytes > MAX_SIZE_GB << 30 {
             return Err(invalid(message!(
                 "cd.too-large",
-                "image {value} exceeds the {MAX_SIZE_GB} GB that a CD can have; create a volume from it instead"
+                "image {value} exceeds the limit of {MAX_SIZE_GB} GB for a CD; create a volume from it instead"
             )));
         }
         Ok(content.clone())
