@@ -12,6 +12,7 @@ use crate::commands::launch::NetworkOptions;
 use crate::commands::resize::{restarts, wait_for_change};
 use crate::commands::snapshot::source;
 use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::quantity::mebibytes;
 use crate::plumbing::session::{Session, full_name, referred};
 use crate::plumbing::terminal::confirm;
 use crate::plumbing::wait::{self, Goal};
@@ -47,12 +48,13 @@ running guest is shut down and started again. The old volumes are deleted once t
 
 /// Arguments of `backup create`.
 #[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("source").args(["volume", "instance"]).required(true))]
 pub(crate) struct Create {
     /// Name of the backup
     #[arg(value_parser = argument::target)]
     name: String,
     /// Volume to back up
-    #[arg(long, value_name = "NAME", value_parser = argument::target, required_unless_present = "instance", conflicts_with = "instance")]
+    #[arg(long, value_name = "NAME", value_parser = argument::target)]
     volume: Option<String>,
     /// Instance to back up
     #[arg(long, value_name = "NAME", value_parser = argument::target)]
@@ -136,12 +138,33 @@ async fn create(session: &Session<'_>, create: &Create) -> Result<()> {
     if let Some(target) = &create.target {
         spec["target"] = json!(target);
     }
+    let status = |view: &ResourceView| view.status_as::<BackupStatus>().ok();
     let is_of_it = |existing: &ResourceView| {
-        referred(&existing.spec[field], source.kind(), &backup).as_ref() == Some(&source)
+        let is_same = |field: &str, kind: Kind| {
+            referred(&existing.spec[field], kind, &backup) == referred(&spec[field], kind, &backup)
+        };
+        is_same(field, source.kind())
+            && (create.bucket.is_none() || is_same("bucketRef", Kind::BackupBucket))
+            && (create.target.is_none() || status(existing).map(|status| status.target) == create.target)
+            && (!create.quiesce || existing.spec["quiesce"] == true)
     };
-    let view =
-        create_or_reuse(session, &backup, &json!({ "spec": spec }), "has a different source", is_of_it)
-            .await?;
+    let (view, is_new) = create_or_reuse(
+        session,
+        &backup,
+        &json!({ "spec": spec }),
+        "has a different source or options",
+        is_of_it,
+    )
+    .await?;
+    if let Some(taken) = status(&view).and_then(|status| status.taken_at).filter(|_| !is_new) {
+        let name = full_name(&backup);
+        workflow::warn(
+            session,
+            &format!(
+                "{name} already exists and was taken at {taken}; choose another name to back up the current data"
+            ),
+        );
+    }
     if create.wait_options.no_wait {
         session.screen.note(&format!("Creating {}.", full_name(&backup)));
         return show(session, Kind::Backup, &view);
@@ -149,6 +172,9 @@ async fn create(session: &Session<'_>, create: &Create) -> Result<()> {
     session.screen.if_interrupted("Interrupted; the backup continues in the background.");
     let view = wait::until(session, &backup, Goal::Active, create.wait_options).await?.unwrap_or(view);
     session.screen.note(&format!("{} is ready.", full_name(&backup)));
+    if let Some((read, stored)) = status(&view).and_then(|status| status.read_mb.zip(status.stored_mb)) {
+        session.screen.note(&format!("It read {} and stored {}.", mebibytes(read), mebibytes(stored)));
+    }
     show(session, Kind::Backup, &view)
 }
 
@@ -182,6 +208,11 @@ async fn restore(session: &Session<'_>, restore: &Restore) -> Result<()> {
     let found =
         status.volumes.iter().find(|volume| restore.volume.as_ref().is_none_or(|name| volume.name == *name));
     let found = found.ok_or_else(|| usage_error(format!("{} has no such volume", full_name(&backup))))?;
+    let condition =
+        status.status.conditions.first().filter(|latest| latest.reason() == Some("UntrackedChanges"));
+    if let Some(warning) = condition.and_then(|latest| latest.message()) {
+        workflow::warn(session, warning);
+    }
     let to = session.urn(Kind::BlockStorage, &restore.to)?;
     let view =
         restore_volume(session, &backup, found, &to, (restore.size, restore.volume_sku.as_deref())).await?;
@@ -307,19 +338,21 @@ pub(crate) async fn restore_volume(
         is_of_it,
     )
     .await
+    .map(|(view, _)| view)
 }
 
-/// Creates a resource. An existing one is accepted if `is_it` matches, so that a repeated command resumes.
+/// Creates a resource. An existing one is accepted if `is_it` matches, so that a repeated command resumes. Also returns
+/// whether the resource is new.
 async fn create_or_reuse(
     session: &Session<'_>,
     urn: &Urn,
     body: &Value,
     other: &str,
     is_it: impl Fn(&ResourceView) -> bool,
-) -> Result<ResourceView> {
+) -> Result<(ResourceView, bool)> {
     match session.create_or_find(urn, body).await? {
-        None => session.get(urn).await,
-        Some(existing) if is_it(&existing) => Ok(existing),
+        None => Ok((session.get(urn).await?, true)),
+        Some(existing) if is_it(&existing) => Ok((existing, false)),
         Some(_) => Err(Failure::new(Exit::Refused, format!("{} already exists and {other}", full_name(urn)))
             .next("Choose another name")),
     }

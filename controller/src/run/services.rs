@@ -58,6 +58,7 @@ impl Services {
         authenticator: Authenticator,
     ) -> anyhow::Result<Services> {
         let Core { node, replica, keys, peers, projection, store, cluster_dir, .. } = core;
+        tracing::info!(seconds = settings.dead_host_seconds, "time until a silent host is declared dead");
         let fleet = Fleet::new(
             node.clone(),
             replica.clone(),

@@ -147,6 +147,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         overdue: &overdue,
         waiting_long: state.waiting().filter(has_waited_long).count(),
         without_backup: volumes_without_backup(state),
+        suspect_backups: state.of_kind(Kind::Backup).filter(|backup| backup.may_lack_changes()).count(),
     };
     let findings = findings::collect(&facts);
     let mut versions: BTreeMap<String, u64> = BTreeMap::new();

@@ -275,10 +275,29 @@ async fn a_full_read_repairs_and_reports_a_write_that_the_bitmap_missed() {
             "{name}"
         );
     }
+    check_warnings(&lab).await;
     lab.kill_agent();
     lab.agent.environment.pop();
     lab.start_agent();
     series.check(&lab, Reads::Changes).await;
+}
+
+/// Checks that nobody relies unawares on the suspect backup `data-2`, or on an old backup whose name is reused.
+async fn check_warnings(lab: &Lab) {
+    let home = tempfile::tempdir().expect("a home");
+    for (line, expected) in [
+        ("backup restore data-2 suspect", "untracked changes"),
+        ("run copy --backup data-2 --no-network --dry-run", "untracked changes"),
+        ("backup create data-3 --volume data", "already exists and was taken at"),
+        ("backup create data-3 --volume data --target main", "It read 1"),
+        ("backup create data-3 --volume data --target other", "different source or options"),
+    ] {
+        let output =
+            tenant_command(&lab.cluster, home.path(), &format!("{line} -w w")).output().expect("it runs");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(expected), "{line}: {output:?}");
+    }
+    let findings = lab.operator.installation().await.expect("its status").findings;
+    assert!(findings.iter().any(|finding| finding.symptom == "untracked-changes"), "{findings:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

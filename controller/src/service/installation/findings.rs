@@ -45,6 +45,8 @@ pub(super) struct FindingInputs<'a> {
     pub(super) waiting_long: usize,
     /// Volumes whose scheduled backup is overdue.
     pub(super) without_backup: usize,
+    /// Backups that relied on a faulty record of changes.
+    pub(super) suspect_backups: usize,
 }
 
 /// Number of entries by which a healthy database may briefly lag.
@@ -269,6 +271,19 @@ fn check_resources(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
             format!("{} volumes have a backup schedule but no recent backup.", facts.without_backup);
         let next = "Check that the backup target has free space and that the hosts can reach it; the agents' logs show the errors";
         add_finding(findings, Urgency::Soon, "backups-missing", message, next);
+    }
+    if facts.suspect_backups > 0 {
+        let message = message!(
+            "health.untracked-changes",
+            "{} backups may lack changes, because a full read found some that were not tracked.",
+            facts.suspect_backups
+        );
+        let next = message!(
+            "health.untracked-changes-fix",
+            "Search the agents' logs for \"untracked changes\", and check the disk of that host"
+        );
+        // The backups remain after the cause is removed, so this cannot be a reason to call the region unhealthy.
+        add_finding(findings, Urgency::Note, "untracked-changes", message, next);
     }
     // Lost hosts and migrations are reported above; steps owned by a tenant are that tenant's concern.
     let already_reported = ["awaiting-host", "host-unreachable", "hypervisor-away", "host-revoked"];

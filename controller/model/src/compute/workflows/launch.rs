@@ -244,7 +244,7 @@ impl Planner<'_> {
                     (self.snapshot_source(&snapshot).copies(self, instance, sku.as_ref())?, login_name)
                 }
                 (None, None, None, Some(name)) => {
-                    let backup = self.read(&named(instance, Kind::Backup, "/backup", name)?)?;
+                    let backup = self.backup_to_restore(&named(instance, Kind::Backup, "/backup", name)?)?;
                     let Detail::Backup(detail) = &backup.detail else {
                         return Err(Refusal::not_found(&backup.urn));
                     };

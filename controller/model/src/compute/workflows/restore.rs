@@ -35,7 +35,7 @@ impl Plan<Box<Restore>, InstanceSpec> for Planner<'_> {
     fn plan(&mut self, instance: &Urn, request: &Box<Restore>) -> Result<(), Refusal> {
         let asks_for_nic = asks_for_nic(&request.network)?;
         self.existing(&workspace_of(instance))?;
-        let backup = self.read(&self.backup_urn(instance, request)?)?;
+        let backup = self.backup_to_restore(&self.backup_urn(instance, request)?)?;
         let Detail::Backup(detail) = &backup.detail else { return Err(Refusal::not_found(&backup.urn)) };
         let Some(original) = &detail.instance else {
             let why = message!(

@@ -4,6 +4,7 @@ use rempart_api::Kind;
 use rempart_api::backup::ScheduleSpec;
 
 use super::schedule::{Outlook, overdue_volumes};
+use super::tracking::untracked_changes_message;
 use super::{BackupTask, backup_task};
 use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
 use crate::core::message::Message;
@@ -39,14 +40,7 @@ pub(crate) fn explain(state: &State, object: &Object, backup: &BackupDetail) -> 
              data that it shares with this one again."
             ),
         ),
-        _ if backup.disks().any(|disk| disk.may_lack_changes) && !object.is_deleting() => (
-            "UntrackedChanges",
-            message!(
-                "backup.untracked-changes",
-                "A later backup found untracked changes to the volume, so parts of this backup may be older than the rest. \
-                 Prefer a backup without this warning, or check the data after a restore."
-            ),
-        ),
+        _ if object.may_lack_changes() => ("UntrackedChanges", untracked_changes_message()),
         Some((BackupTask::Check, _)) => (
             "BeingVerified",
             message!(

@@ -1,13 +1,19 @@
 //! Change tracking: when hosts may use it, the read statistics of backups, and which backups relied on a faulty record
 //! (`docs/design/0054-change-tracking.md`).
 
+use std::sync::Arc;
+
+use rempart_api::Urn;
 use uuid::Uuid;
 
 use super::backups_of;
 use super::lineage::base_of;
 use crate::core::agents::AgentFeature;
 use crate::core::command::backups::DiskRead;
+use crate::core::message::Message;
 use crate::core::object::{BackupDetail, BackupDisk, Detail, Object};
+use crate::core::planner::Planner;
+use crate::core::refusal::Refusal;
 use crate::core::state::State;
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
@@ -51,4 +57,31 @@ impl Tx {
             self.write(object);
         }
     }
+}
+
+impl Object {
+    /// Returns whether this is a backup that relied on a faulty record of changes.
+    pub fn may_lack_changes(&self) -> bool {
+        matches!(&self.detail, Detail::Backup(backup) if backup.disks().any(|disk| disk.may_lack_changes))
+            && !self.is_deleting()
+    }
+}
+
+impl Planner<'_> {
+    /// Reads a backup that is to be restored, and warns if it may lack changes.
+    pub(crate) fn backup_to_restore(&mut self, urn: &Urn) -> Result<Arc<Object>, Refusal> {
+        let backup = self.read(urn)?;
+        if backup.may_lack_changes() {
+            self.warn(untracked_changes_message());
+        }
+        Ok(backup)
+    }
+}
+
+pub(super) fn untracked_changes_message() -> Message {
+    message!(
+        "backup.untracked-changes",
+        "A later backup found untracked changes to the volume, so parts of this backup may be older than the rest. \
+         Prefer a backup without this warning, or check the data after a restore."
+    )
 }

@@ -133,6 +133,7 @@ impl Fixture {
             overdue: &self.overdue,
             waiting_long: self.waiting,
             without_backup: self.without_backup,
+            suspect_backups: 0,
         })
     }
 
