@@ -327,12 +327,20 @@ pub struct Instance {
     /// The managed service that the guest runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<Service>,
+    /// In rescue mode, the seed of the system on the CD. The guest then boots from nothing else.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rescue: Option<Seed>,
 }
 
 impl Instance {
     /// Returns the uids of the attached volumes.
     pub fn volumes(&self) -> impl Iterator<Item = Uuid> + '_ {
         self.hardware.iter().flat_map(|hardware| hardware.disks.iter().map(|disk| disk.volume))
+    }
+
+    /// Returns the seed for the guest's next start.
+    pub fn boot_seed(&self) -> &Seed {
+        self.rescue.as_ref().unwrap_or(&self.seed)
     }
 
     /// Returns the images in the CD drives.

@@ -235,6 +235,7 @@ impl Executor {
             Action::MarkFirstBoot { instance, volume } => {
                 self.disks.mark_first_boot(*instance, &format!("volume {volume}"))
             }
+            Action::MarkRescue(uid, is_rescue) => self.disks.mark_rescue(*uid, *is_rescue)?,
             Action::Define(guest) => {
                 self.seed_uefi_variables(guest.uuid)?;
                 self.hypervisor.define(guest)?;

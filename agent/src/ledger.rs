@@ -364,7 +364,7 @@ impl LedgerSnapshot {
             stamp = line.stamp.or(stamp);
             for mut change in line.changes {
                 if let LedgerChange::Instance(record) = &mut change {
-                    let seed_fingerprint = seed::fingerprint(&record.instance.seed);
+                    let seed_fingerprint = seed::fingerprint(record.instance.boot_seed());
                     Arc::make_mut(record).seed_fingerprint = seed_fingerprint;
                 }
                 if !matches!(change, LedgerChange::Power(..))
@@ -417,13 +417,16 @@ impl LedgerSnapshot {
 
     /// Returns whether applying `change` would remove secrets.
     fn has_secrets_without(&self, change: &LedgerChange) -> bool {
-        let (uid, seed) = match change {
-            LedgerChange::Instance(record) => (&record.instance.uid, Some(&record.instance.seed)),
+        let (uid, new) = match change {
+            LedgerChange::Instance(record) => (&record.instance.uid, Some(&record.instance)),
             LedgerChange::Forgotten(Object::Instance(uid)) => (uid, None),
             _ => return false,
         };
-        let held = self.instances.get(uid).map(|record| &record.instance.seed);
-        held.is_some_and(|held| held.has_secrets() && Some(held) != seed)
+        let held = self.instances.get(uid).map(|record| &record.instance);
+        let mut seeds = held.into_iter().flat_map(|held| [&held.seed, held.boot_seed()]);
+        seeds.any(|seed| {
+            seed.has_secrets() && new.is_none_or(|new| ![&new.seed, new.boot_seed()].contains(&seed))
+        })
     }
 
     /// Returns the content as journal lines: one with only the stamp, so that an empty ledger keeps it, then one per object.

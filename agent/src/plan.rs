@@ -18,6 +18,7 @@
 //!                    LimitDisk                             running, and a disk's I/O limits differ
 //!                    CreateRunDir -> WriteSeed -> Define   off, volumes ready, or created just before; then power (`plan::power`)
 //!                    MarkFirstBoot, before Define          it has a new boot volume, created from an image
+//!                    MarkRescue, before WriteSeed          it enters or leaves rescue mode, or starts in it
 //!           ABSENT   PowerOff -> Undefine -> RemoveSeed -> RemoveRunDir
 //! ```
 //!
@@ -200,6 +201,8 @@ pub enum Action {
         /// The instance's new boot volume.
         volume: Uuid,
     },
+    /// Notes in a guest's serial log whether a rescue system boots next, and discards the UEFI variables of the last one.
+    MarkRescue(Uuid, bool),
     /// Defines a guest's domain in the hypervisor.
     Define(Guest),
     /// Records a power generation's progress in the ledger.
@@ -289,6 +292,7 @@ impl Action {
             Self::CreateRunDir(_) => "create run directory",
             Self::WriteSeed(..) => "write seed",
             Self::MarkFirstBoot { .. } => "mark first boot",
+            Self::MarkRescue(..) => "mark rescue",
             Self::Define(_) => "define",
             Self::RecordPower(..) => "record power",
             Self::GiveKey(_) => "give key",
@@ -318,7 +322,7 @@ pub struct SharedSeed(Arc<InstanceRecord>);
 impl SharedSeed {
     /// Returns the seed.
     pub fn seed(&self) -> &Seed {
-        &self.0.instance.seed
+        self.0.instance.boot_seed()
     }
 }
 
@@ -467,6 +471,7 @@ pub fn guest(
         nics: nics.collect(),
         gpus: Vec::new(),
         cd_drives: hardware.cd_drives.iter().map(|cd| Some(host.images.file(cd.as_ref()?))).collect(),
+        is_rescue: instance.rescue.is_some(),
         seed: data.seed_file(instance.uid),
         run_dir: data.run_dir(instance.uid),
     })

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use thin_vec::ThinVec;
 
 use crate::gpu::{InstanceGpus, SkuGpus};
+use crate::rescue::RescueStatus;
 use crate::{Reference, Status, Timestamp, empty_as_absent};
 
 /// An instance size.
@@ -143,6 +144,8 @@ pub struct InstanceStatus {
     pub power_state_since: Option<Timestamp>,
     /// The GPUs that are reserved for the instance; absent if it has none, or no host yet.
     pub gpu: Option<InstanceGpus>,
+    /// Present while the instance is in rescue mode.
+    pub rescue: Option<RescueStatus>,
 }
 
 #[cfg(test)]

@@ -54,6 +54,7 @@ pub mod protection;
 mod reference;
 pub mod region;
 pub mod release;
+pub mod rescue;
 pub mod response;
 pub mod session;
 pub mod settings;

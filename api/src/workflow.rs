@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use crate::cd::{AttachCd, EjectCd};
 use crate::inference::ApiKey;
 use crate::message::MessageId;
+use crate::rescue::{Rescue, Unrescue};
 use crate::{Kind, StringMap, Urn};
 use declare::workflows;
 
@@ -143,6 +144,14 @@ workflows! {
     EjectCd(EjectCd) {
         name: "eject-cd", kinds: [Instance], since: 6, verb: "eject the CD of",
         summary: "Empty the CD drive of an instance",
+    }
+    Rescue(Rescue) {
+        name: "rescue", kinds: [Instance], since: 6, verb: "rescue",
+        summary: "Boot an instance from a rescue image, with its volumes attached",
+    }
+    Unrescue(Unrescue) {
+        name: "unrescue", kinds: [Instance], since: 6, verb: "end the rescue of",
+        summary: "Take an instance out of rescue mode",
     }
 }
 

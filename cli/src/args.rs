@@ -8,7 +8,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::{
     apply, audit, cd, change, cluster, console, context, create, dependence, export, failover, fleet, host,
-    image, import, launch, mcp, migration, model, net, power, protection, public_ip, rebuild, resize,
+    image, import, launch, mcp, migration, model, net, power, protection, public_ip, rebuild, rescue, resize,
     security_group, sovereignty, ssh, ssh_key, volume, web,
 };
 use crate::plumbing::argument;
@@ -16,6 +16,7 @@ use crate::plumbing::kinds::KindName;
 use crate::plumbing::listing::ListOptions;
 use crate::plumbing::screen::Format;
 use crate::plumbing::session::ContextOverrides;
+use crate::plumbing::workflow::InstanceArgs;
 use nouns::Invocation;
 
 const AFTER_HELP: &str = "\
@@ -190,6 +191,14 @@ restarted automatically, whatever its priority.")]
     Reinitialize(rebuild::Reinitialize),
     /// Reinstall an instance on a new boot volume
     Rebuild(rebuild::Rebuild),
+    /// Boot an instance from a rescue image to repair it
+    Rescue(rescue::Rescue),
+    /// Take an instance out of rescue mode
+    #[command(after_help = "\
+Example: rempart unrescue web-1
+
+The instance boots its own system, unless it was stopped before the rescue or is stopped now.")]
+    Unrescue(InstanceArgs),
     /// Increase the size of a volume
     Grow(change::Grow),
     /// Upgrade stopped instances to the newest CPU model and machine type

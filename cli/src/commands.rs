@@ -33,6 +33,7 @@ pub(crate) mod power;
 pub(crate) mod protection;
 pub(crate) mod public_ip;
 pub(crate) mod rebuild;
+pub(crate) mod rescue;
 pub(crate) mod resize;
 pub(crate) mod resources;
 pub(crate) mod routes;

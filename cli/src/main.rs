@@ -15,7 +15,8 @@ use args::{Args, Command, List, suggestions};
 use commands::{
     apply, audit, cd, change, cluster, console, context, create, dependence, endpoint, export, failover,
     fleet, host, image, import, launch, mcp, migration, model, net, power, protection, public_ip, rebuild,
-    resize, resources, security_group, sovereignty, ssh, ssh_key, status, top, usage, volume, watch, web,
+    rescue, resize, resources, security_group, sovereignty, ssh, ssh_key, status, top, usage, volume, watch,
+    web,
 };
 use plumbing::config::Config;
 use plumbing::failure::{Exit, Failure, Result};
@@ -136,6 +137,8 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
             protection::set(&open()?, command, matches!(args.command, Command::Protect(_))).await
         }
         Command::SetFailover(command) => failover::set(&open()?, command).await,
+        Command::Rescue(command) => rescue::enter(&open()?, command).await,
+        Command::Unrescue(command) => rescue::leave(&open()?, command).await,
         Command::Cd(command) => cd::run(&open()?, command).await,
         Command::Grow(grow) => change::grow(&open()?, grow).await,
         Command::Resize(resize) => resize::run(&open()?, resize).await,

@@ -13,7 +13,7 @@ use crate::kinds::Resource;
 use crate::protocol::Diagnostic;
 use crate::schema::{Attribute, Presence, Type};
 use crate::value::{Object, Value};
-use crate::{first_boot, protection, resize, ssh_keys};
+use crate::{first_boot, protection, rescue, resize, ssh_keys};
 
 /// Private state that marks an imported resource.
 pub const IMPORTED: &[u8] = b"imported";
@@ -49,7 +49,7 @@ pub fn add_to(kind: Kind, spec: &mut Vec<Attribute>) {
                 Presence::Defaulted,
                 "`on` or `off`. Defaults to `on`.",
             ));
-            spec.push(first_boot::attribute());
+            spec.extend([first_boot::attribute(), rescue::attribute()]);
             spec.extend(ssh_keys::attributes());
             resize::make_sku_mutable(spec);
         }
@@ -94,8 +94,15 @@ pub fn is_config_only(attribute: &Attribute) -> bool {
     let name = attribute.name.as_str();
     attribute.write_only
         || name.ends_with("_wo_version")
-        || ["source_file", "upload_workspace", "user_data_on_change", ssh_keys::NAMES, ssh_keys::COPIED]
-            .contains(&name)
+        || [
+            "source_file",
+            "upload_workspace",
+            "user_data_on_change",
+            ssh_keys::NAMES,
+            ssh_keys::COPIED,
+            rescue::IMAGE,
+        ]
+        .contains(&name)
 }
 
 fn write_only_name(secret: &str) -> String {

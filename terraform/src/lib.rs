@@ -31,6 +31,7 @@ pub mod protection;
 pub mod provider;
 pub mod reference;
 pub mod replacement;
+pub mod rescue;
 pub mod resize;
 pub mod restored;
 pub mod run;

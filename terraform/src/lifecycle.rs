@@ -28,7 +28,7 @@ use crate::run::Run;
 use crate::schema::{Attribute, Presence, Type};
 use crate::upload::{self, DIGEST, is_already_exists};
 use crate::value::{Object, Value};
-use crate::{hosts, protection, restored, settings, ssh_keys};
+use crate::{hosts, protection, rescue, restored, settings, ssh_keys};
 
 /// Default timeout of every wait; `timeouts` overrides it.
 const TIMEOUT: Duration = Duration::from_secs(20 * 60);
@@ -135,6 +135,7 @@ impl Lifecycle<'_> {
         found.insert("source_sha256".to_owned(), digest.map_or(Value::Null, |digest| digest.as_str().into()));
         found.insert("state".to_owned(), value(&Type::Text, &status["state"]));
         found.insert("power_state".to_owned(), value(&Type::Text, &status["powerState"]));
+        found.extend(status["rescue"].is_null().then(|| (rescue::IMAGE.to_owned(), Value::Null)));
         let attribute = |attribute: Attribute| {
             let known = known.get(&attribute.name).cloned().unwrap_or_default();
             let value = match found.remove(&attribute.name) {
@@ -201,7 +202,10 @@ impl Lifecycle<'_> {
             }
             Err(faults) => return (None, faults),
         };
-        let waited = self.wait_ready(&urn, planned, "create").await;
+        let waited = match rescue::apply(self.resource, self.client, &urn, &Object::new(), planned).await {
+            Ok(()) => self.wait_ready(&urn, planned, "create").await,
+            Err(faults) => WaitResult::Failed(faults),
+        };
         let is_ready = matches!(waited, WaitResult::Reached(_));
         let (state, mut reported) = self.outcome(planned, &urn, created, waited, true);
         if let (Some(volume), true) = (&volume, is_ready) {

@@ -10,7 +10,7 @@ use rempart_api::workflow::{
     NETWORK_OWNER_ANNOTATION, ORIGINAL_IMAGE_ANNOTATION, OWNER_ANNOTATION, REPLACES_ANNOTATION,
     original_image, predecessors,
 };
-use rempart_api::{Kind, ResourceView, Urn};
+use rempart_api::{Kind, ResourceView};
 use serde_json::Value as Json;
 
 use crate::convert::to_api;

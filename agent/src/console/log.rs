@@ -71,6 +71,18 @@ pub(crate) fn mark_first_boot(run_dir: &Path, description: &str) -> io::Result<(
     append(run_dir, format!("\r\nrempart: first boot with {description}\r\n").as_bytes())
 }
 
+/// Appends a line that begins or ends the output of a rescue system, whose host keys are not the guest's own. The guest must be off.
+/// Blocks.
+pub(crate) fn mark_rescue(run_dir: &Path, begins: bool) -> io::Result<()> {
+    // A CLI before 0.5.0 trusts the last block of host keys. An empty one makes it keep those that it knows.
+    const NO_KEYS: &str = "-----BEGIN SSH HOST KEY KEYS-----\r\n-----END SSH HOST KEY KEYS-----";
+    let lines = match begins {
+        true => "rempart: rescue mode begins".to_owned(),
+        false => format!("{NO_KEYS}\r\nrempart: rescue mode ends"),
+    };
+    append(run_dir, format!("\r\n{lines}\r\n").as_bytes())
+}
+
 /// Returns the output from `offset` on, at most [`MAX_TAIL_BYTES`] of its end. Blocks.
 pub(crate) fn since(run_dir: &Path, offset: u64) -> io::Result<Vec<u8>> {
     let new_bytes = current(run_dir).symlink_metadata()?.len().saturating_sub(offset);

@@ -52,6 +52,7 @@ pub fn instance(instance: &Instance) -> wire::Instance {
         keep_seed: false,
         uefi_variables: String::new(),
         fails_over: false,
+        rescue: None,
     }
 }
 

@@ -286,6 +286,10 @@ fn blob(message: wire::Blob) -> Result<Blob, String> {
 fn instance(message: wire::Instance) -> Result<Instance, String> {
     let presence = presence(message.presence())?;
     let power = message.power.unwrap_or_default();
+    // User data often formats volumes, so a rescue system must not run it.
+    let rescue = message.rescue.filter(|_| presence == Presence::Present).map(|wire::Rescue { ssh_keys }| {
+        seed(wire::Seed { ssh_keys, user_data: String::new(), ..message.seed.clone().unwrap_or_default() })
+    });
     let (hardware, seed) = match presence {
         Presence::Present => {
             let hardware = message.hardware.ok_or("the instance has no hardware").map(hardware)??;
@@ -304,6 +308,7 @@ fn instance(message: wire::Instance) -> Result<Instance, String> {
         power: Power { on: power.on, generation: power.generation, restart: power.restart },
         request_id: Uuid::parse_str(&message.request_id).ok(),
         origin: message.origin.and_then(origin),
+        rescue: rescue.transpose()?,
         keep_seed: message.keep_seed,
         uefi_variables: message.uefi_variables,
         fails_over: message.fails_over,

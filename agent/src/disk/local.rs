@@ -195,6 +195,15 @@ impl GuestFiles for LocalDisks {
         }
     }
 
+    fn mark_rescue(&self, instance: Uuid, is_rescue: bool) -> Result<(), DiskError> {
+        let run_dir = self.volumes.data.run_dir(instance);
+        if let Err(error) = console::log::mark_rescue(&run_dir, is_rescue) {
+            tracing::warn!(%instance, %error, "cannot mark a rescue in the serial log; rempart ssh may read the wrong host keys");
+        }
+        let variables = run_dir.join(uefi_variables::RESCUE_FILE);
+        durable::remove(&variables).map_err(DiskError::at(&variables))
+    }
+
     fn remove_seed(&self, instance: Uuid) -> Result<(), DiskError> {
         let path = self.volumes.data.seed_file(instance);
         durable::remove(&path).map_err(DiskError::at(&path))

@@ -106,6 +106,8 @@ pub trait GuestFiles {
     /// Notes in the serial log that the next boot is a first boot, `with` naming the change. A failure is only logged and does not
     /// block a start.
     fn mark_first_boot(&self, instance: Uuid, description: &str);
+    /// Notes in the serial log whether a rescue system boots next, and deletes the UEFI variables of the last one.
+    fn mark_rescue(&self, instance: Uuid, is_rescue: bool) -> Result<(), DiskError>;
     /// Deletes an instance's seed, if it exists.
     fn remove_seed(&self, instance: Uuid) -> Result<(), DiskError>;
 

@@ -211,6 +211,10 @@ impl GuestFiles for SimulatedDisks {
     /// Simulated guests have no serial log.
     fn mark_first_boot(&self, _instance: Uuid, _with: &str) {}
 
+    fn mark_rescue(&self, _instance: Uuid, _is_rescue: bool) -> Result<(), DiskError> {
+        Ok(())
+    }
+
     fn remove_seed(&self, instance: Uuid) -> Result<(), DiskError> {
         self.state.lock().seeds.remove(&instance);
         Ok(())

@@ -15,6 +15,8 @@ use std::path::Path;
 
 /// Name of the store in a guest's directory.
 pub const FILE: &str = "nvram.fd";
+/// Name of the temporary store of a rescue system. The firmware would delete the boot entries of the guest's own store.
+pub const RESCUE_FILE: &str = "nvram-rescue.fd";
 /// A running guest may write to the store while it is read.
 const ATTEMPTS: usize = 10;
 

@@ -108,6 +108,11 @@ impl Ledger {
             && let Some(held) = held
         {
             instance.seed = held.instance.seed.clone();
+            // The rescue seed keeps the guest's instance-id, because a different one is logged as a first boot.
+            instance
+                .rescue
+                .iter_mut()
+                .for_each(|seed| seed.instance_id.clone_from(&held.instance.seed.instance_id));
         }
         if instance.presence == Presence::Absent {
             // The instance never starts again, but its record stays until the controllers stop listing it, so drop its secrets now.
@@ -119,7 +124,7 @@ impl Ledger {
             listed: true,
             former_volumes: BTreeSet::new(),
             kept_volumes: BTreeSet::new(),
-            seed_fingerprint: seed::fingerprint(&instance.seed),
+            seed_fingerprint: seed::fingerprint(instance.boot_seed()),
             instance,
         };
         match held {

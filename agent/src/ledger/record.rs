@@ -36,7 +36,7 @@ pub struct InstanceRecord {
     pub kept_volumes: BTreeSet<Uuid>,
     /// The desired state.
     pub instance: Instance,
-    /// Fingerprint of `instance.seed`, computed once.
+    /// Fingerprint of [`Instance::boot_seed`], computed once.
     #[serde(skip)]
     pub seed_fingerprint: String,
 }

@@ -30,13 +30,18 @@ pub(super) fn fetch(
 
 /// Returns the steps that give the drives of a running guest their CDs. A drive that is no longer desired is emptied.
 pub(super) fn changes(guest: &Guest, attached: &AttachedDevices) -> impl Iterator<Item = Action> {
-    (0_u8..).zip(&attached.cd_drives).filter_map(|(drive, current)| {
+    // A rescue system runs from its CD, and no other system gets that CD.
+    let drives = attached.cd_drives.iter().filter(|_| !guest.is_rescue && !attached.is_rescue);
+    (0_u8..).zip(drives).filter_map(|(drive, current)| {
         let image = guest.cd_drives.get(usize::from(drive)).cloned().flatten();
         (image != *current).then_some(Action::ChangeCd { instance: guest.uuid, drive, image })
     })
 }
 
-/// Returns whether a CD needs a drive that the running guest lacks.
+/// Returns whether the running guest lacks a drive for a CD, or has booted a system other than the desired one.
 pub(super) fn awaits_restart(guest: &Guest, attached: &AttachedDevices) -> bool {
+    if guest.is_rescue || attached.is_rescue {
+        return guest.is_rescue != attached.is_rescue || guest.cd_drives != attached.cd_drives;
+    }
     guest.cd_drives.iter().skip(attached.cd_drives.len()).any(Option::is_some)
 }

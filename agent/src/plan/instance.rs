@@ -131,7 +131,7 @@ fn present(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&D
         return ObjectPlan::blocked(obstacle);
     }
     // Power steps do not affect progress: an instance is present once it is defined, on or off.
-    let mut plan = ObjectPlan::new(preparation(input, record, domain), claims(record));
+    let mut plan = ObjectPlan::new(preparation(input, record, domain, starts), claims(record));
     plan.wake_after = power.wake_after;
     plan.actions.extend(power_actions(input, record, power.moves));
     if !after.is_empty() {
@@ -161,7 +161,12 @@ fn has_free_space(input: PlanInput<'_>, record: &InstanceRecord, domain: &Domain
 }
 
 /// Returns the steps that prepare a stopped guest for a start.
-fn preparation(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&Domain>) -> Vec<Action> {
+fn preparation(
+    input: PlanInput<'_>,
+    record: &Arc<InstanceRecord>,
+    domain: Option<&Domain>,
+    starts: bool,
+) -> Vec<Action> {
     let uid = record.instance.uid;
     let mut actions = Vec::new();
     if !input.world.run_dirs.contains(&uid) {
@@ -169,6 +174,10 @@ fn preparation(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Optio
     }
     if input.world.frozen.contains(&uid) {
         actions.push(Action::Thaw(uid));
+    }
+    let is_rescue = record.instance.rescue.is_some();
+    if is_rescue && starts || is_rescue != domain.is_some_and(|domain| domain.attached.is_rescue) {
+        actions.push(Action::MarkRescue(uid, is_rescue));
     }
     if input.world.seeds.get(&uid) != Some(&record.seed_fingerprint) {
         actions.push(Action::WriteSeed(uid, SharedSeed(record.clone())));

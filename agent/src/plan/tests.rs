@@ -75,6 +75,7 @@ pub(crate) fn instance() -> Instance {
         origin: None,
         keep_seed: false,
         fails_over: false,
+        rescue: None,
         service: None,
         uefi_variables: String::new(),
     }
@@ -278,7 +279,7 @@ impl Fixture {
 
     pub(super) fn take(&mut self, action: &Action) {
         match action {
-            Action::AttachNic { .. } | Action::MarkFirstBoot { .. } => {
+            Action::AttachNic { .. } | Action::MarkFirstBoot { .. } | Action::MarkRescue(..) => {
                 self.unobserved.push(action.clone());
             }
             _ => self.unobserved.clear(),
@@ -382,7 +383,7 @@ impl Fixture {
                 }
             }
             Action::CreateRunDir(uid) => _ = self.world.run_dirs.insert(*uid),
-            Action::MarkFirstBoot { .. } => assert!(!self.is_running()),
+            Action::MarkFirstBoot { .. } | Action::MarkRescue(..) => assert!(!self.is_running()),
             Action::WriteSeed(uid, shared) => {
                 assert!(!self.is_running());
                 self.world.seeds.insert(*uid, seed::fingerprint(shared.seed()));

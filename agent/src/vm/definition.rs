@@ -9,6 +9,7 @@
 //! - The format of every disk is explicit. The only listeners are Unix sockets.
 
 use super::{Acceleration, Firmware, Guest, GuestNic};
+use crate::disk::uefi_variables;
 use devices::{
     Audio, Balloon, Channel, ChannelTarget, Controller, Devices, Graphics, Input, Interface, InterfaceModel,
     Listen, Log, MacAddress, Mtu, NamedElement, PortTarget, Rng, RngBackend, Serial, SerialTarget,
@@ -213,7 +214,10 @@ fn os<'a>(guest: &'a Guest, uefi: Option<&'a UefiImage>) -> Result<Os<'a>, Defin
             }),
             Some(Nvram {
                 template: writable_path("UEFI variables", &image.variables_template)?,
-                path: in_run_dir(guest, "nvram.fd")?,
+                path: in_run_dir(
+                    guest,
+                    if guest.is_rescue { uefi_variables::RESCUE_FILE } else { uefi_variables::FILE },
+                )?,
             }),
         ),
     };
@@ -227,7 +231,7 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
         if !taken.insert(disk.slot) {
             return Err(DefinitionError::SlotTaken(disk.slot));
         }
-        disks.push(volume(disk, (position == 0).then_some(Boot { order: 1 }))?);
+        disks.push(volume(disk, (position == 0 && !guest.is_rescue).then_some(Boot { order: 1 }))?);
     }
     disks.push(seed(&guest.seed)?);
     let mut nics = Vec::with_capacity(guest.nics.len());
@@ -237,8 +241,9 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
         }
         nics.push(interface(nic)?);
     }
-    let drives =
-        (0..).zip(&guest.cd_drives).map(|(drive, image)| cd_drives::cd_drive(drive, image.as_deref()));
+    let drives = (0..)
+        .zip(&guest.cd_drives)
+        .map(|(drive, image)| cd_drives::cd_drive(drive, image.as_deref(), guest.is_rescue));
     // Graphical installers need absolute positions: over VNC, the pointer of a PS/2 mouse drifts away from the user's.
     let tablet = (!guest.cd_drives.is_empty()).then_some(Input { kind: "tablet", bus: "usb" });
     let ps2 = ["mouse", "keyboard"].map(|kind| Input { kind, bus: "ps2" });

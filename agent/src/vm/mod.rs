@@ -243,6 +243,8 @@ pub struct Guest {
     pub gpus: Vec<GuestGpu>,
     /// The raw image in each SATA CD drive; `None` for an empty one. A guest with a drive also has a USB tablet.
     pub cd_drives: Vec<Option<PathBuf>>,
+    /// Whether the guest boots only from its CD, with temporary UEFI variables.
+    pub is_rescue: bool,
     /// The NoCloud seed, read-only.
     pub seed: PathBuf,
     /// Directory, for libvirt to write, of this guest's serial log (`serial.log`), serial socket (`serial.sock`) and

@@ -261,6 +261,7 @@ impl DesiredGuest {
             origin: None,
             keep_seed: false,
             fails_over: false,
+            rescue: None,
             service: None,
             uefi_variables: String::new(),
         };

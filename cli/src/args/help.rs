@@ -25,6 +25,8 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "top",
             "resize",
             "rebuild",
+            "rescue",
+            "unrescue",
             "reinitialize",
             "upgrade-hardware",
             "set-failover",

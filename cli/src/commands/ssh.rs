@@ -83,10 +83,10 @@ pub(crate) async fn run(session: &Session<'_>, ssh: &Ssh, state: &Path) -> Resul
         return relay::run(session, &instance).await;
     }
     let mut view = session.get(&instance).await?;
-    // `run --no-wait` may have requested the start just now.
+    // `run` or `rescue` with `--no-wait` may have requested the start just now.
     let starts = |status: &Value| {
         ["creating", "updating"].iter().any(|state| status["state"] == *state)
-            && status["powerState"] == "off"
+            && (status["powerState"] == "off" || status["rescue"].is_object())
     };
     if view.status.as_ref().is_some_and(starts) {
         let wait_options = WaitOptions { no_wait: false, timeout: Some(START_TIMEOUT_SECONDS) };

@@ -11,6 +11,7 @@ pub(crate) mod identity;
 mod offline;
 mod power;
 mod report;
+mod rescue;
 mod rules;
 pub(crate) mod ssh_keys;
 mod update;

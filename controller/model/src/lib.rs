@@ -72,10 +72,10 @@ pub use self::core::object::{
     MachineType, MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, ModelFootprint,
     NatGatewayDetail, NicDetail, Object, ObservedState, OffCause, OrderChallenges, OrderFailure, Owner,
     PendingBootVolume, PendingChange, PendingDataVolume, PendingSize, Placement, Preflight, Proof,
-    ProxyState, PublicIpDetail, ReadError, RestoredFrom, RetainedCertificate, SavedGroup, SavedMetadata,
-    SavedNic, SavedPublicIp, ScheduleDetail, ServedCertificate, ServiceDetail, ServiceReport, ServiceState,
-    SessionDetail, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel,
-    StoredPasskey, TargetDetail, UserDetail, VolumeBackups, VolumeDetail,
+    ProxyState, PublicIpDetail, ReadError, RescueMode, RescueSystem, RestoredFrom, RetainedCertificate,
+    SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail, ServedCertificate, ServiceDetail,
+    ServiceReport, ServiceState, SessionDetail, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume,
+    SparseMap, StoredModel, StoredPasskey, TargetDetail, UserDetail, VolumeBackups, VolumeDetail,
 };
 #[cfg(feature = "planted")]
 pub use self::core::planted::plant;

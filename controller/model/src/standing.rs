@@ -170,7 +170,7 @@ pub fn limit_seconds(state: &State, object: &Object, step: Step) -> u64 {
 }
 
 fn cd_bytes(instance: &Object) -> u64 {
-    instance.cd().map_or(0, |cd| cd.size_bytes)
+    instance.loaded_cd().map_or(0, |cd| cd.size_bytes)
 }
 
 fn content_bytes(volume: &VolumeDetail) -> u64 {

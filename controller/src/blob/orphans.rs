@@ -25,7 +25,7 @@ use rempart_proto::blob::v1::{CompareRequest, CompareResponse, Lacking, Unneeded
 use tokio::time::{Instant, timeout};
 use tonic::Code;
 
-use super::reconciler::content;
+use super::reconciler::{KINDS_WITH_CONTENT, blobs_of};
 use super::replication::status_message;
 use super::{BlobError, BlobName, Blobs};
 use crate::replica::now;
@@ -159,8 +159,8 @@ struct ReferencedBlobs(BTreeMap<String, (u64, Vec<String>)>);
 impl ReferencedBlobs {
     fn of(state: &State) -> ReferencedBlobs {
         let mut rows = ReferencedBlobs::default();
-        for object in super::reconciler::KINDS_WITH_CONTENT.into_iter().flat_map(|kind| state.of_kind(kind)) {
-            let Some(blob) = content(&object.detail) else { continue };
+        let objects = KINDS_WITH_CONTENT.into_iter().flat_map(|kind| state.of_kind(kind));
+        for (object, blob) in objects.flat_map(|object| blobs_of(object).map(move |blob| (object, blob))) {
             let Some(name) = BlobName::of(blob) else { continue };
             let row = rows.0.entry(name.to_string()).or_insert_with(|| (blob.size_bytes, Vec::new()));
             if row.1.len() < MAX_REFERENCES {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use parking_lot::MutexGuard;
 use rempart_api::Kind;
 use rempart_api::storage::BlobSpec;
-use rempart_model::{Detail, ModelDetail, State};
+use rempart_model::{Detail, ModelDetail, Object, State};
 use tokio::time::Instant;
 
 use super::{BlobError, BlobName, Blobs};
@@ -34,9 +34,9 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) const KINDS_WITH_CONTENT: [Kind; 4] =
     [Kind::Model, Kind::Image, Kind::BlockStorage, Kind::Instance];
 
-/// Returns the blob that an object references, if any.
-pub(super) fn content(detail: &Detail) -> Option<&BlobSpec> {
-    match detail {
+/// Returns the blobs that an object references.
+pub(super) fn blobs_of(object: &Object) -> impl Iterator<Item = &BlobSpec> {
+    let content = match &object.detail {
         Detail::Volume(volume) => volume.content.as_deref(),
         Detail::Instance(instance) => instance.cd.as_deref(),
         Detail::Image(image) => image.content.as_deref(),
@@ -45,7 +45,8 @@ pub(super) fn content(detail: &Detail) -> Option<&BlobSpec> {
             _ => None,
         },
         _ => None,
-    }
+    };
+    content.into_iter().chain(object.rescue().map(|rescue| &*rescue.content))
 }
 
 /// Blobs State refers to.
@@ -53,7 +54,7 @@ pub(super) fn referenced_blobs(state: &State) -> BTreeMap<BlobName, BlobSpec> {
     KINDS_WITH_CONTENT
         .into_iter()
         .flat_map(|kind| state.of_kind(kind))
-        .filter_map(|object| content(&object.detail))
+        .flat_map(|object| blobs_of(object))
         .filter_map(|blob| Some((BlobName::of(blob)?, blob.clone())))
         .collect()
 }

@@ -63,7 +63,7 @@ impl Blobs {
             .replica
             .state()
             .on_host(host)
-            .any(|object| super::reconciler::content(&object.detail) == Some(blob))
+            .any(|object| super::reconciler::blobs_of(object).any(|used| used == blob))
     }
 }
 

@@ -357,6 +357,7 @@ pub(super) fn instance(instance: DesiredInstance) -> proto::Instance {
         }),
         request_id: uid_or_empty(instance.request_id),
         origin: Some(origin(&instance.origin)),
+        rescue: instance.rescue_keys.map(|ssh_keys| proto::Rescue { ssh_keys }),
         keep_seed: instance.keep_seed,
         fails_over: instance.fails_over,
         uefi_variables: instance.uefi_variables,

@@ -38,12 +38,12 @@ pub fn built_image(name: &str) -> anyhow::Result<PathBuf> {
     build(name, &mut Command::new(repository().join("images/build")))
 }
 
-/// Builds the ISO image that installs `tiny`, unless it is cached, and returns its path.
+/// Builds the ISO image `installer` or `rescue` unless it is cached, and returns its path.
 ///
 /// # Errors
 /// If the build fails.
-pub fn installer_image() -> anyhow::Result<PathBuf> {
-    Ok(built_image("installer")?.with_extension("iso"))
+pub fn built_iso(name: &str) -> anyhow::Result<PathBuf> {
+    Ok(built_image(name)?.with_extension("iso"))
 }
 
 /// Builds the image `model-endpoint` or `model-endpoint-gpu` from this build's gateway and the `llama-server` in `PATH`, unless it is cached.

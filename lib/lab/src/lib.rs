@@ -24,8 +24,8 @@ pub use files::{is_packaged, repository, target_directory};
 pub use forwarder::Forwarder;
 pub use hypervisor::{Agent, Hypervisor, Qemu, console, remove_networks, write_secret};
 pub use image::{
-    TinyImage, built_image, cached_image, endpoint_image, installer_image, publish_image, sha256_of,
-    test_model, tiny_image,
+    TinyImage, built_image, built_iso, cached_image, endpoint_image, publish_image, sha256_of, test_model,
+    tiny_image,
 };
 pub use storage_network::StorageNetwork;
 pub use wait::{WAIT_TIMEOUT, try_until_some, until, until_accepted, until_some};

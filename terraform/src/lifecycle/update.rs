@@ -1,7 +1,7 @@
 //! Updating a resource in place.
 //!
-//! An instance is stopped, written, reinitialised, resized and started, in that order and as far as the plan requires. Its guest
-//! therefore boots at most once, with all changes.
+//! An instance is stopped, written, rescued, reinitialised, resized, unrescued and started, in that order and as far as the plan requires.
+//! Its own system therefore boots at most once, with all changes.
 
 use rempart_api::action::InstanceAction;
 use rempart_api::client::Goal;
@@ -17,7 +17,7 @@ use crate::extra_attributes::add_untraced;
 use crate::protocol::Diagnostic;
 use crate::schema::{Attribute, Type};
 use crate::value::{Object, Value};
-use crate::{first_boot, protection, resize, restored, settings, ssh_keys};
+use crate::{first_boot, protection, rescue, resize, restored, settings, ssh_keys};
 
 /// Provider-only attributes that affect the PUT body.
 const SENT: [&str; 2] = [protection::ATTRIBUTE, ssh_keys::COPIED];
@@ -84,6 +84,11 @@ impl Lifecycle<'_> {
             let written = self.write(run, timeout(planned, "update"), || self.client.put(&urn, &body)).await;
             written.map_err(|failure| refused("change", failure))?;
         }
+        let switch_system = || rescue::apply(self.resource, self.client, &urn, prior, planned);
+        let is_rescued = planned.get(rescue::IMAGE).and_then(Value::text).is_some();
+        if is_rescued {
+            switch_system().await?;
+        }
         if first_boot::is_read_again(prior, planned, config) {
             let requested = self.client.want(&urn, &InstanceAction::Reinitialize).await;
             requested.map_err(|failure| refused("reinitialize", failure))?;
@@ -93,13 +98,16 @@ impl Lifecycle<'_> {
             if let Err(faults) = self.request_resize(&urn, planned, run).await {
                 // Record the other changes, so that the next apply does not reinitialise the guest again.
                 let mut state = planned.clone();
-                let pending = prior
-                    .iter()
-                    .filter(|(name, _)| [resize::SKU, "power_state", "state"].contains(&name.as_str()));
+                let pending = prior.iter().filter(|(name, _)| {
+                    [resize::SKU, rescue::IMAGE, "power_state", "state"].contains(&name.as_str())
+                });
                 state.extend(pending.map(|(name, value)| (name.clone(), value.clone())));
                 return Ok((Some(state), faults));
             }
             waited = self.finish_resize(&urn, planned, &body).await;
+        }
+        if !is_rescued {
+            switch_system().await?;
         }
         if let WaitResult::Reached(_) = waited {
             waited = self.wait_ready(&urn, planned, "update").await;

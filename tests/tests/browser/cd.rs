@@ -1,7 +1,7 @@
-//! A user uploads an ISO image, starts its installer, and ejects and attaches the CD.
+//! A user uploads an ISO image, starts its installer, ejects and attaches the CD, and enters and leaves rescue mode.
 
 use rempart_api::{Kind, Urn};
-use rempart_tests::{Lab, installer_image, instance};
+use rempart_tests::{Lab, built_iso, instance};
 
 use super::chromium::{Browser, run_web_script};
 use super::{Fixture, SCREEN_IS_LIT};
@@ -9,7 +9,7 @@ use super::{Fixture, SCREEN_IS_LIT};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_uploaded_iso_boots_on_the_screen_and_can_be_ejected() {
     run_web_script(&[]);
-    let iso = installer_image().expect("the installer");
+    let iso = built_iso("installer").expect("the installer");
     let fixture = Fixture { lab: Lab::open(1).await, browser: Browser::open("en").await, replica: 1 };
     let browser = &fixture.browser;
     fixture.lab.cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
@@ -51,5 +51,18 @@ async fn an_uploaded_iso_boots_on_the_screen_and_can_be_ejected() {
     browser.sees("ISO image").await;
     fixture.confirm("Attach").await;
     browser.sees("alice attached a CD to instance db").await;
+    browser.sees("Eject CD").await;
+
+    browser.click("Rescue").await;
+    browser.sees("Ask your operator to share one").await;
+    browser.fill("ISO image", "installer").await;
+    fixture.confirm("Enter rescue mode").await;
+    browser.sees("This instance is in rescue mode").await;
+    browser.sees("alice turned on rescue mode for instance db").await;
+    browser.wait_until("no CD buttons", "return !document.body.innerText.includes('Eject CD')").await;
+    browser.click("Leave rescue mode").await;
+    browser.sees("The instance returns to its own system").await;
+    fixture.confirm("Leave rescue mode").await;
+    browser.sees("alice turned off rescue mode for instance db").await;
     browser.sees("Eject CD").await;
 }

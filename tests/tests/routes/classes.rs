@@ -134,7 +134,7 @@ fn class(operation: &Operation) -> Option<AccessClass> {
             true,
             "instances",
             "/launch" | "/restore" | "/resize" | "/rebuild" | "/attach-nic" | "/detach-nic" | "/attach-cd"
-            | "/eject-cd",
+            | "/eject-cd" | "/rescue" | "/unrescue",
         )
         | ("rempart.workflow", true, "networks", "/create-network" | "/edit-routes")
         | ("rempart.workflow", true, "internet-nat-gateway-instances", "/create-nat-gateway")

@@ -1,4 +1,4 @@
-//! Installs a confined guest from an ISO image, and changes its CD on either side of a migration.
+//! Installs a confined guest from an ISO image, changes its CD on either side of a migration, and rescues it.
 
 use std::path::Path;
 
@@ -31,4 +31,13 @@ pub(super) async fn check(servers: &StockServers, installer: &Path) {
         assert_eq!(servers.run(&read), expected, "{step}");
         servers.log_progress(step);
     }
+
+    let wait_for_output = |mark: &str, line: &str| {
+        format!("rempart logs web | sed -n '/rescue mode {mark}/,$p' | grep '{line}' || ! sleep 5")
+    };
+    servers.run("rempart rescue web --image installer --timeout 900");
+    servers.wait_for(&wait_for_output("begins", "installer: waiting")).await;
+    servers.run("rempart unrescue web --timeout 900");
+    servers.wait_for(&wait_for_output("ends", "tiny: address")).await;
+    servers.wait_for(&in_guest("true")).await;
 }

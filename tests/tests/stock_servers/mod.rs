@@ -125,7 +125,7 @@ async fn backups_track_changes_under_kvm_and_apparmor() {
 #[tokio::test]
 #[ignore = "two emulated servers with a guest, for 20 minutes: make soak PART=stock-cd"]
 async fn cd_is_booted_changed_and_migrated_under_kvm_and_apparmor() {
-    let installer = rempart_tests::installer_image().expect("the installer");
+    let installer = rempart_tests::built_iso("installer").expect("the installer");
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     cd::check(&servers, &installer).await;
     assert_no_denials(&servers);

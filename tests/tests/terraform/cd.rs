@@ -1,7 +1,8 @@
 //! The manual's configuration for an ISO image works on a real host, beside changes by the CLI.
 
 use rempart_api::cd::CD;
-use rempart_tests::{installer_image, instance, released_programs, stdout_of, tenant_command};
+use rempart_api::rescue::RescueStatus;
+use rempart_tests::{built_iso, instance, released_programs, stdout_of, tenant_command};
 
 use crate::migration::scenario::rempart;
 use crate::terraform::driver::{TerraformCli, has_terraform};
@@ -10,13 +11,13 @@ use crate::traffic::fixture::Fixture;
 const MANUAL: &str = include_str!("../../../docs/using/iso.md");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cd_is_managed_only_by_a_configuration_that_names_it() {
+async fn cd_and_rescue_are_managed_only_by_a_configuration_that_names_them() {
     let Some(released) = released_programs("cbd8cd2c").filter(|_| has_terraform()) else { return };
     let fixture = Fixture::open_hosts(1, 1, |_, _| {}).await;
     let dir = tempfile::tempdir().expect("a directory");
     let example = MANUAL.split("```").find_map(|block| block.strip_prefix("hcl")).expect("an example");
     let cli = TerraformCli::for_cluster(&fixture.cluster, dir.path(), example);
-    cli.edit("debian-netinst.iso", &installer_image().expect("the installer").to_string_lossy());
+    cli.edit("debian-netinst.iso", &built_iso("installer").expect("the installer").to_string_lossy());
     cli.edit("size_gb = 40", "size_gb = 1");
     let assert_cd = async |expected: Option<&str>| {
         let extensions = fixture.alice.get(&instance("db-1")).await.expect("it exists").extensions;
@@ -36,13 +37,35 @@ async fn cd_is_managed_only_by_a_configuration_that_names_it() {
 
     rempart(&fixture, "cd attach db-1 debian-installer --timeout 120");
     cli.assert_empty_plan();
-    for line in ["label instance db-1 by=older-cli -w w", "audit"] {
+    let run_released = |line: &str| {
         let current = tenant_command(&fixture.cluster, dir.path(), line);
         let environment = current.get_envs().filter_map(|(name, value)| Some((name, value?)));
         stdout_of(
             std::process::Command::new(released.join("rempart")).args(current.get_args()).envs(environment),
         );
-    }
+    };
+    run_released("label instance db-1 by=older-cli -w w");
     cli.succeeds("apply -auto-approve");
     assert_cd(Some("debian-installer")).await;
+
+    let is_rescued =
+        async || RescueStatus::of(&fixture.alice.get(&instance("db-1")).await.expect("it exists")).is_some();
+    cli.edit("boot_volume =", "rescue_image = rempart_image.installer.name\nboot_volume =");
+    cli.succeeds("apply -auto-approve");
+    cli.assert_empty_plan();
+    assert!(is_rescued().await);
+    cli.edit("rescue_image", "#");
+    cli.succeeds("apply -auto-approve");
+    assert!(!is_rescued().await);
+    rempart(&fixture, "rescue db-1 --image debian-installer --timeout 120");
+    for line in [
+        "label instance db-1 by=older-cli -w w",
+        "label instance db-1 by- -w w",
+        "list instances -w w",
+        "audit",
+    ] {
+        run_released(line);
+    }
+    cli.assert_empty_plan();
+    assert!(is_rescued().await);
 }

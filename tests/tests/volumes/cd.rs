@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use rempart_api::console::ConsoleKind;
-use rempart_tests::{SeededRng, installer_image, tenant_command};
+use rempart_tests::{SeededRng, built_iso, tenant_command};
 
 use super::backups::verified;
 use super::export::succeeds;
@@ -19,7 +19,7 @@ fn rempart(lab: &Lab, home: &Path, line: &str) -> String {
 }
 
 /// Uploads a CD whose only file contains `label-NAME`.
-fn upload_cd(lab: &Lab, home: &Path, name: &str) {
+pub(super) fn upload_cd(lab: &Lab, home: &Path, name: &str) {
     std::fs::write(home.join("label"), format!("label-{name}")).expect("a file");
     stdout_of(std::process::Command::new("xorrisofs").args(["-o", "cd.iso", "label"]).current_dir(home));
     rempart(lab, home, &format!("image upload cd.iso --name {name}"));
@@ -27,7 +27,7 @@ fn upload_cd(lab: &Lab, home: &Path, name: &str) {
 
 /// Launches `web` from the installer, confirms its question on the graphical console, and waits for the installed system.
 async fn install(lab: &Lab, home: &Path, firmware: &str, options: &str) {
-    let iso = installer_image().expect("the installer");
+    let iso = built_iso("installer").expect("the installer");
     rempart(lab, home, &format!("image upload {} --name installer --boot {firmware}", iso.display()));
     rempart(
         lab,

@@ -13,6 +13,7 @@ mod instances;
 mod pools;
 mod quiesce;
 mod random_operations;
+mod rescue;
 mod tracking;
 
 use std::io::Write as _;

@@ -5,7 +5,7 @@
 pub(super) mod migration;
 
 use rempart_api::workflow::{ChangeAction, Mode, Plan};
-use rempart_tests::SeededRng;
+use rempart_tests::{SeededRng, built_iso, until};
 
 use super::backups::{backup, verified};
 use super::ceph::CephStorage;
@@ -59,6 +59,8 @@ enum Step {
     Resize,
     /// Replaces the boot volume of the running guest.
     Rebuild,
+    /// Boots an ISO image in rescue mode, and returns with that image as the instance's CD.
+    Rescue,
     /// Backs the whole instance up, restores it beside the original, and deletes the restored one.
     Restore,
     /// Moves the instance to the other host. The other volume stays behind if it is detached, and follows when it is attached.
@@ -160,6 +162,18 @@ fn restart_a_daemon(lab: &mut Lab, rng: &mut SeededRng) -> bool {
     true
 }
 
+async fn rescue_and_return(lab: &mut Lab, uid: &str, rng: &mut SeededRng) {
+    let (iso, home) = (built_iso("installer").expect("the installer"), tempfile::tempdir().expect("a home"));
+    super::export::succeeds(lab, home.path(), &format!("image upload {} --name rescue -w w", iso.display()));
+    let starts = |lab: &Lab| console(&lab.agent, uid).matches("installer: waiting").count();
+    let before = starts(lab);
+    run_workflow(lab, "web", "rescue", json!({})).await;
+    restart_a_daemon(lab, rng);
+    until("the rescue system", WAIT_TIMEOUT, || starts(lab) > before).await;
+    run_workflow(lab, "web", "attach-cd", json!({ "image": "rescue" })).await;
+    run_workflow(lab, "web", "unrescue", json!({})).await;
+}
+
 fn setting(name: &str, usual: u64) -> u64 {
     std::env::var(name).map_or(usual, |text| text.parse().expect("a number"))
 }
@@ -187,12 +201,12 @@ async fn random_volume_operations_lose_no_data() {
         (false, 1, Vec::new(), Vec::new(), None);
     let (mut memory_gib, mut boots, mut disk_boots) = (1, 1, 1);
     // Each of these takes a boot, so a deck has only one of them.
-    let mut slow_steps = [Resize, Rebuild, Restore].into_iter().cycle();
+    let mut slow_steps = [Rescue, Resize, Rebuild, Restore].into_iter().cycle();
     let mut migrations =
         [MigrationKind::Live, MigrationKind::Cancelled, MigrationKind::Cold].map(Migrate).into_iter().cycle();
     let mut doubts = [PowerCut, RollBack, OlderAgent].into_iter().cycle();
     let (mut series, mut reads) = (BackupSeries::new("busy", backup_dir.path()), Reads::Everything);
-    for number in 0..setting("VOLUME_STEPS", 33) {
+    for number in 0..setting("VOLUME_STEPS", 44) {
         series.check(&lab, reads).await;
         series.write(&lab).await;
         if deck.is_empty() {
@@ -203,7 +217,10 @@ async fn random_volume_operations_lose_no_data() {
         eprintln!("seed {seed}, step {number}: {step:?}");
         reads = step.next_backup_reads(in_ceph);
         let of_all = json!({ "spec": { "instanceRef": "instances/web" } });
-        if matches!(step, Resize | Rebuild | Restore | Migrate(MigrationKind::Cold) | PowerCut | RollBack) {
+        if matches!(
+            step,
+            Resize | Rebuild | Rescue | Restore | Migrate(MigrationKind::Cold) | PowerCut | RollBack
+        ) {
             let mut shell = Shell::open(&lab, &uid);
             shell.run(&busy, END, "right-2").await;
             shell.run(&busy, &format!("echo {name} >/run/step; {SAVE}"), "").await;
@@ -267,6 +284,11 @@ async fn random_volume_operations_lose_no_data() {
                 plan = run_workflow(&lab, "web", "rebuild", json!({})).await;
                 instance("web")
             }
+            Rescue => {
+                (boots, disk_boots) = (boots + 1, disk_boots + 1);
+                rescue_and_return(&mut lab, &uid, &mut rng).await;
+                instance("web")
+            }
             Restore => {
                 lab.alice.put(&backup(&name), &of_all).await.expect("accepted");
                 lab.wait_until_active(&backup(&name)).await;
@@ -313,7 +335,7 @@ async fn random_volume_operations_lose_no_data() {
         let expected = Expected { step: &name, memory_gib, disk_boots, busy: &busy, quiet };
         match step {
             Replug => Shell::open(&lab, &uid).run(&busy, COMPARE, "same-16").await,
-            Resize | Rebuild | Migrate(MigrationKind::Cold) | PowerCut | RollBack => {
+            Resize | Rebuild | Rescue | Migrate(MigrationKind::Cold) | PowerCut | RollBack => {
                 expected.check(&lab, "web", boots).await
             }
             Migrate(_) => {

@@ -46,6 +46,12 @@ export function State({ view }: { view: Any }) {
           <Badge tone="bad">{t.volumeLocked}</Badge>
         </>
       )}
+      {(view as Instance).status?.rescue && (
+        <>
+          {" "}
+          <Badge tone="busy">{t.inRescueMode}</Badge>
+        </>
+      )}
       {isProtected(view) && <small> {t.protectedFromDeletion}</small>}
     </>
   );

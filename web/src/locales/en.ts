@@ -163,6 +163,7 @@ export const en = {
     tenant: "tenant action required",
     operator: "operator action required",
   },
+  inRescueMode: "rescue mode",
   volumeLocked: "locked",
   protectedFromDeletion: "protected",
   failoverPriority: "Failover priority",

@@ -168,6 +168,7 @@ export const fr: typeof en = {
     tenant: "action requise de l’organisation",
     operator: "action requise de l’opérateur",
   },
+  inRescueMode: "mode de secours",
   volumeLocked: "verrouillé",
   protectedFromDeletion: "protection activée",
   failoverPriority: "Priorité de basculement",

@@ -68,6 +68,7 @@ fn valid_message() -> wire::Desired {
             origin: None,
             keep_seed: false,
             fails_over: false,
+            rescue: None,
             service: None,
             uefi_variables: String::new(),
         }],

@@ -47,3 +47,28 @@ fn download_delays_a_start_but_not_a_stop() {
     fixture.drive();
     assert!(fixture.is_running());
 }
+
+#[test]
+fn rescue_system_has_its_own_seed_and_keeps_its_cd_until_a_restart() {
+    let set_rescue = |fixture: &mut Fixture, rescue| {
+        let record = Arc::make_mut(fixture.ledger.instances.get_mut(&INSTANCE).unwrap());
+        record.instance.rescue = rescue;
+        record.seed_fingerprint = seed::fingerprint(record.instance.boot_seed());
+    };
+    let mut fixture = Fixture::settled();
+    let own_seed = fixture.world.seeds[&INSTANCE].clone();
+    attach(&mut fixture, "1", ImageState::Missing);
+    fixture.power(true, 2, true);
+    set_rescue(&mut fixture, Some(Seed::default()));
+    fixture.drive();
+    assert!(fixture.domain().attached.is_rescue && fixture.world.seeds[&INSTANCE] != own_seed);
+
+    // A restored control plane asks for this.
+    fixture.want_hardware(|hardware| hardware.cd_drives.clear());
+    set_rescue(&mut fixture, None);
+    check(&fixture, &[]);
+    assert!(fixture.plan()[&Object::Instance(INSTANCE)].awaits_restart);
+    fixture.power(true, 3, true);
+    fixture.drive();
+    assert!(!fixture.domain().attached.is_rescue && fixture.world.seeds[&INSTANCE] == own_seed);
+}

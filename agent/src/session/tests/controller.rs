@@ -267,6 +267,7 @@ pub(super) fn desired(generation: u64, on: bool) -> wire::Desired {
             origin: None,
             keep_seed: false,
             fails_over: false,
+            rescue: None,
             service: None,
             uefi_variables: String::new(),
         }],

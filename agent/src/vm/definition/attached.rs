@@ -25,6 +25,8 @@ pub struct AttachedDevices {
     pub limits: BTreeMap<Uuid, VolumeLimits>,
     /// The image in each CD drive, even if the guest has opened its tray. Drives cannot be hot-plugged.
     pub cd_drives: Vec<Option<PathBuf>>,
+    /// Whether the guest boots a rescue system from its CD.
+    pub is_rescue: bool,
     /// Taps of its network interfaces.
     pub taps: BTreeSet<String>,
     /// Taps of the interfaces whose link is down, because their hot-plug is incomplete.
@@ -46,6 +48,7 @@ impl AttachedDevices {
             overlaid: BTreeSet::new(),
             limits: limited.map(|disk| (disk.volume, disk.limits)).collect(),
             cd_drives: guest.cd_drives.clone(),
+            is_rescue: guest.is_rescue,
             taps: guest.nics.iter().map(|nic| nic.tap.clone()).collect(),
             links_down: BTreeSet::new(),
             nic_slots: guest.nics.iter().map(|nic| nic.slot).collect(),
@@ -82,8 +85,9 @@ impl AttachedDevices {
         let slot = |address: Option<Address>| pci::slot_of_bus(hexadecimal(&address?.bus?)?);
         let (mut disks, mut overlaid, mut limits) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
         let (mut foreign_disks, mut cd_drives) = (BTreeSet::new(), Vec::new());
+        let is_rescue = devices.disk.iter().any(|disk| disk.cd_serial() == Some(cd_drives::RESCUE_SERIAL));
         for disk in devices.disk {
-            if disk.serial.is_some_and(|serial| serial.starts_with(cd_drives::SERIAL_PREFIX)) {
+            if disk.cd_serial().is_some_and(|serial| serial.starts_with(cd_drives::SERIAL_PREFIX)) {
                 cd_drives.push(disk.source.and_then(|source| source.file).map(PathBuf::from));
                 continue;
             }
@@ -120,6 +124,7 @@ impl AttachedDevices {
             overlaid,
             limits,
             cd_drives,
+            is_rescue,
             taps,
             links_down,
             nic_slots,
@@ -153,6 +158,15 @@ struct Disk {
     address: Option<Address>,
     iotune: Option<IoTune>,
     serial: Option<String>,
+    #[serde(rename = "@device")]
+    device: Option<String>,
+}
+
+impl Disk {
+    /// Returns the serial of a CD drive. That of a volume proves nothing, because an import can choose it.
+    fn cd_serial(&self) -> Option<&str> {
+        self.serial.as_deref().filter(|_| self.device.as_deref() == Some("cdrom"))
+    }
 }
 
 #[derive(Deserialize, Default)]

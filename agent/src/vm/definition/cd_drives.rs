@@ -8,6 +8,8 @@ use std::path::Path;
 
 /// The start of the serials of our drives. A drive that was attached manually is left alone.
 pub(super) const SERIAL_PREFIX: &str = "rempart-cd-";
+/// The serial of the drive with a rescue system.
+pub(super) const RESCUE_SERIAL: &str = "rempart-cd-rescue";
 
 #[derive(Debug, Serialize)]
 #[serde(rename = "disk")]
@@ -50,10 +52,14 @@ struct Target {
 
 /// Writes the element that changes the CD of a running guest.
 pub fn write_cd_drive(drive: u8, image: Option<&Path>) -> Result<String, DefinitionError> {
-    print(&cd_drive(drive, image)?)
+    print(&cd_drive(drive, image, false)?)
 }
 
-pub(super) fn cd_drive(drive: u8, image: Option<&Path>) -> Result<CdDrive<'_>, DefinitionError> {
+pub(super) fn cd_drive(
+    drive: u8,
+    image: Option<&Path>,
+    is_rescue: bool,
+) -> Result<CdDrive<'_>, DefinitionError> {
     Ok(CdDrive {
         kind: "file",
         device: "cdrom",
@@ -61,8 +67,8 @@ pub(super) fn cd_drive(drive: u8, image: Option<&Path>) -> Result<CdDrive<'_>, D
         source: image.map(|path| writable_path("CD path", path)).transpose()?.map(|file| Source { file }),
         target: Target { name: format!("sd{}", char::from(b'a' + drive)), bus: "sata" },
         readonly: Empty {},
-        serial: format!("{SERIAL_PREFIX}{drive}"),
-        // The boot volume comes first. While it is blank, the firmware goes on to the installer.
+        serial: if is_rescue { RESCUE_SERIAL.to_owned() } else { format!("{SERIAL_PREFIX}{drive}") },
+        // Except in rescue mode, the boot volume comes first. While it is blank, the firmware goes on to the installer.
         boot: Boot { order: 2 + u32::from(drive) },
     })
 }

@@ -29,6 +29,7 @@ impl Guest {
             nics,
             gpus,
             cd_drives,
+            is_rescue,
             seed,
             run_dir,
         } = self;
@@ -73,6 +74,9 @@ impl Guest {
         }
         for image in cd_drives {
             fields.text("CD drive").path(image.as_deref().unwrap_or(Path::new("")));
+        }
+        if *is_rescue {
+            fields.text("rescue");
         }
         fields.finish()
     }

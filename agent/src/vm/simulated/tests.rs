@@ -5,6 +5,7 @@ fn guest(uuid: Uuid) -> Guest {
     Guest {
         gpus: Vec::new(),
         cd_drives: Vec::new(),
+        is_rescue: false,
         uuid,
         machine: "pc-q35-7.2".into(),
         cpu_model: "qemu64".into(),

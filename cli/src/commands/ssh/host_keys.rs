@@ -4,12 +4,14 @@
 //! different file.
 //!
 //! A guest generates new keys at each first boot, including after `reinitialize` and `rebuild`. The host marks such a boot in the
-//! log.
+//! log. It also marks the output of a rescue system, which has new keys at each start.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use rempart_api::compute::InstanceStatus;
 use rempart_api::console::MAX_LOG_BYTES;
+use rempart_api::rescue::RescueStatus;
 use rempart_api::{ResourceView, Urn};
 
 use crate::plumbing::config::write_private;
@@ -20,6 +22,9 @@ const BEGIN: &str = "-----BEGIN SSH HOST KEY KEYS-----";
 const END: &str = "-----END SSH HOST KEY KEYS-----";
 /// Prefix of the agent's first-boot mark.
 const FIRST_BOOT: &str = "rempart: first boot with ";
+/// The agent's marks before each start of a rescue system, and after its output.
+const RESCUE_BEGINS: &str = "rempart: rescue mode begins";
+const RESCUE_ENDS: &str = "rempart: rescue mode ends";
 
 /// Longest silence tolerated on a booting guest's console. An emulated guest can take minutes between two lines.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(300);
@@ -42,7 +47,12 @@ pub(super) fn alias(instance: &Urn) -> String {
 fn file(instance: &Urn, view: &ResourceView, state: &Path) -> PathBuf {
     let created = view.metadata.created_at.map_or(0, |at| at.unix_ms());
     let directory = state.join("known_hosts").join(instance.tenant()).join(instance.workspace());
-    directory.join(format!("{}.{created}", instance.name()))
+    let rescue = view
+        .status_as::<InstanceStatus>()
+        .ok()
+        .and_then(|status| status.rescue.and(status.power_state_since));
+    let suffix = rescue.map(|start| format!(".rescue-{}", start.unix_ms())).unwrap_or_default();
+    directory.join(format!("{}.{created}{suffix}", instance.name()))
 }
 
 /// Returns a known_hosts file with the guest's keys, waiting for them if the guest is still booting.
@@ -57,12 +67,13 @@ pub(super) async fn find(
     let start = Instant::now();
     let (mut last_output, mut last_log) = (start, String::new());
     let (mut answered, mut bytes) = (start, MAX_LOG_BYTES);
-    let mut awaited = None;
+    let (mut awaited, is_rescue) = (None, RescueStatus::of(view).is_some());
     let work = session.screen.progress(&full_name(instance));
     loop {
         match session.client.serial_log(instance, bytes).await {
             Ok(log) => {
                 (answered, bytes) = (Instant::now(), TAIL_BYTES);
+                let log = output_of_system(&log, is_rescue);
                 let keys = keys_in_log(&log);
                 if !keys.is_empty() {
                     save_keys(&file, &alias(instance), &keys)?;
@@ -86,7 +97,14 @@ pub(super) async fn find(
         }
         if timed_out {
             let message = format!("{} has not printed its SSH host keys on its console", full_name(instance));
-            return Err(Failure::new(Exit::Unreachable, message).next(format!(
+            let failure = Failure::new(Exit::Unreachable, message);
+            if is_rescue {
+                return Err(failure.next(format!(
+                    "The rescue image may lack cloud-init; use: rempart console {}",
+                    instance.name()
+                )));
+            }
+            return Err(failure.next(format!(
                 "Check its log: rempart console {} --log. cloud-init prints them only at first boot, so an imported guest may \
                  need plain ssh",
                 instance.name()
@@ -100,6 +118,23 @@ pub(super) async fn find(
         tokio::time::sleep(Duration::from_secs(1)).await;
         check_on(instance, &session.get(instance).await?)?;
     }
+}
+
+/// Returns the output of the rescue system since its last start, or else all output of the guest's own system.
+fn output_of_system(log: &str, is_rescue: bool) -> String {
+    if is_rescue {
+        return log.rsplit(RESCUE_BEGINS).next().unwrap_or_default().to_owned();
+    }
+    // The log may have lost the mark that began a rescue.
+    let mut is_own = log.split_once(RESCUE_ENDS).is_none_or(|(before, _)| before.contains(RESCUE_BEGINS));
+    let lines = log.split_inclusive('\n').filter(|line| match line.trim_end() {
+        mark @ (RESCUE_BEGINS | RESCUE_ENDS) => {
+            is_own = mark == RESCUE_ENDS;
+            false
+        }
+        line => is_own || line.starts_with(FIRST_BOOT),
+    });
+    lines.collect()
 }
 
 /// Writes the keys for `ssh`. If they are unchanged, the notes below them are preserved.
@@ -189,6 +224,23 @@ mod tests {
         assert_eq!(first_boot_without_keys(&booting), Some("a-1"));
         assert_eq!(first_boot_without_keys(&format!("{booting}{keys}")), None);
         assert_eq!(first_boot_without_keys(&format!("{booting}{keys}{}", mark("a-2"))), Some("a-2"));
+    }
+
+    #[test]
+    fn rescue_system_and_own_system_never_get_each_others_keys() {
+        for (log, is_rescue, expected) in [
+            ("a<r<s", true, "s"),
+            ("a<", true, ""),
+            ("r", true, "r"),
+            ("a<r<s>>b<t>c", false, "abc"),
+            ("r>b", false, "b"),
+            ("a<r", false, "a"),
+            ("<rempart: first boot with x>", false, "rempart: first boot with x"),
+        ] {
+            let log =
+                log.replace('<', &format!("\n{RESCUE_BEGINS}\n")).replace('>', &format!("\n{RESCUE_ENDS}\n"));
+            assert_eq!(output_of_system(&log, is_rescue).replace('\n', ""), expected, "{log}");
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Finds the SSH login name of a guest. [`rempart_api::login`] has the rules.
 
+use rempart_api::rescue::RescueStatus;
 use rempart_api::{Kind, ResourceView, StringMap, Urn, login};
 
 use crate::plumbing::failure::Result;
@@ -32,6 +33,9 @@ pub(super) async fn of_instance(
     instance: &Urn,
     view: &ResourceView,
 ) -> Result<String> {
+    if let Some(rescue) = RescueStatus::of(view) {
+        return Ok(rescue.login_name);
+    }
     if let Some(name) = view.annotations.as_ref().and_then(login::annotated) {
         return Ok(name.to_owned());
     }

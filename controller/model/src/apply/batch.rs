@@ -61,6 +61,10 @@ impl Tx {
                 self.instance_for(Operation::Rebuild, urn)?,
                 PendingBootVolume::new(volume.clone(), *delete_old),
             ),
+            BatchStep::Rescue { urn, system } => {
+                self.rescue(self.instance_for(Operation::Rescue, urn)?, system)
+            }
+            BatchStep::Unrescue(urn) => self.unrescue(self.instance_for(Operation::Rescue, urn)?),
             BatchStep::RevertEndpoint { urn, reason } => self.revert_endpoint(urn, reason),
             BatchStep::RollBack { urn, boot_volume } => {
                 self.restore_in_place(self.instance_for(Operation::RestoreInPlace, urn)?, boot_volume)

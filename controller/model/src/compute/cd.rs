@@ -18,7 +18,16 @@ use crate::core::state::{SHARED_TENANT, State};
 use crate::core::tx::Tx;
 
 impl Object {
-    /// Returns the file in an instance's CD drive.
+    /// Returns the file that an instance's host needs for the CD drive.
+    pub(crate) fn loaded_cd(&self) -> Option<&BlobSpec> {
+        if let Detail::Instance(instance) = &self.detail {
+            instance.loaded_cd().map(Arc::as_ref)
+        } else {
+            None
+        }
+    }
+
+    /// Returns the file of an instance's own CD.
     pub(crate) fn cd(&self) -> Option<&BlobSpec> {
         if let Detail::Instance(instance) = &self.detail { instance.cd.as_deref() } else { None }
     }

@@ -30,6 +30,8 @@ pub struct DesiredInstance {
     pub nics: Vec<DesiredNic>,
     /// The content of each CD drive; `None` for an empty one.
     pub cd_drives: Vec<Option<Arc<BlobSpec>>>,
+    /// In rescue mode, the SSH keys of the system on the CD.
+    pub rescue_keys: Option<Vec<String>>,
     /// The cloud-init instance-id. When it changes, cloud-init repeats its first-boot setup.
     pub instance_id: String,
     /// Host name the guest is given.
@@ -98,6 +100,7 @@ impl State {
     ) -> Option<DesiredInstance> {
         let mut hardware = instance.hardware.clone()?;
         hardware.disks.retain(|disk| !instance.awaited_volumes().contains(&disk.volume));
+        let has_drive = object.extensions.contains_key(CD) || instance.rescue.is_some();
         Some(DesiredInstance {
             uid: object.uid,
             generation: instance.work.generation(),
@@ -105,7 +108,8 @@ impl State {
             present: !object.is_deleting() || planted("never-told-to-go"),
             nics: self.desired_nics(object, &hardware),
             hardware,
-            cd_drives: Vec::from_iter(object.extensions.get(CD).map(|_| instance.cd.clone())),
+            cd_drives: Vec::from_iter(has_drive.then(|| instance.loaded_cd().cloned())),
+            rescue_keys: instance.rescue.as_ref().map(|rescue| rescue.system.ssh_keys.clone()),
             instance_id: instance.instance_id(object.uid),
             uefi_variables: instance.initial_uefi_variables().unwrap_or_default().to_owned(),
             hostname: object.urn.name().to_owned(),

@@ -103,8 +103,15 @@ pub(crate) fn explain_instance(
             "TakesEffectAtNextStart",
             message!(
                 "instance.restart-required",
-                "The volumes, network interfaces, CD drive or instance-id changed while the guest was running. The change takes effect at the \
+                "The volumes, network interfaces, CD drive, rescue mode or instance-id changed while the guest was running. The change takes effect at the \
              next start: restart the instance, or stop and start it, when convenient."
+            ),
+        ),
+        Phase::Active if instance.rescue.is_some() => step(
+            "RescueMode",
+            message!(
+                "rescue.active",
+                "The instance is in rescue mode, and boots its own system only after you leave that mode."
             ),
         ),
         // An installer requests an address only when its user gets to that step.

@@ -115,7 +115,11 @@ impl Tx {
         object.check_not_protected()?;
         self.reserve_volume(&object, &new.volume, true)?;
         new.data_volumes.iter().try_for_each(|data| self.reserve_volume(&object, &data.volume, false))?;
-        self.change_offline(object, |change| change.boot_volume = Some(new))
+        let stays_off = object.runs_only_for_rescue();
+        self.change_offline(object, |change| {
+            change.boot_volume = Some(new);
+            change.start &= !stays_off;
+        })
     }
 
     /// Binds a new volume to the host of the instance `object`.
@@ -218,6 +222,8 @@ impl Tx {
         if let Some(new) = &change.boot_volume {
             Arc::make_mut(spec).boot_volume.device_ref = Reference::new(new.volume.resource());
             instance.seed_unread = false;
+            // The system that needed the repair is gone.
+            instance.rescue = None;
             if let Some((uid, is_pristine)) = old_boot.filter(|_| new.delete_old) {
                 if is_pristine { delete_now = Some(uid) } else { instance.replaced.push(uid) }
             }

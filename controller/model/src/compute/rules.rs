@@ -1,8 +1,9 @@
 //! Rules for instances and their SKUs.
 
 use rempart_api::compute::{InstanceSkuSpec, InstanceSpec, PowerState};
+use rempart_api::rescue::RescueStatus;
 use rempart_api::tenancy::Countable;
-use rempart_api::{Kind, check_short_name, gpu};
+use rempart_api::{Kind, cd, check_short_name, gpu};
 use thin_vec::ThinVec;
 
 use super::Mobility as _;
@@ -14,10 +15,12 @@ use crate::core::spec::secret::check_stored;
 use crate::core::spec::{
     Admission, Admitted, Spec, SpecRules, StatusFields, check_range, check_text, check_zone, without,
 };
-use crate::core::state::State;
 use crate::core::state::usage::UsageSums;
+use crate::core::state::{SHARED_TENANT, State};
 use crate::core::tx::Tx;
 use crate::network;
+
+pub(super) const MAX_SSH_KEY_CHARACTERS: usize = 4096;
 
 impl SpecRules for InstanceSpec {
     without!(redacted, status, dependents);
@@ -32,7 +35,7 @@ impl SpecRules for InstanceSpec {
             );
         }
         for (position, key) in keys.iter().enumerate() {
-            check_text(faults, format!("/spec/sshKeys/{position}"), key, 4096);
+            check_text(faults, format!("/spec/sshKeys/{position}"), key, MAX_SSH_KEY_CHARACTERS);
         }
         if let Some(text) = &self.user_data {
             check_stored(faults, "/spec/userData", text);
@@ -77,6 +80,7 @@ impl SpecRules for InstanceSpec {
             silent: false,
             service: None,
             cd: None,
+            rescue: None,
             imported: None,
             pending: None,
             replaced: ThinVec::new(),
@@ -112,8 +116,14 @@ impl SpecRules for InstanceSpec {
         let is_counted = instance.hardware.is_some() || !object.is_deleting();
         let gpus = state.required_gpus(object).filter(|_| is_counted);
         sums.add(Countable::Gpus, gpus.map_or(0, |gpus| gpus.count.into()));
-        // A CD takes space on its host, and outlives the deletion of its image.
-        sums.add(Countable::StorageGb, object.cd().map_or(0, |cd| cd.size_bytes.div_ceil(1 << 30)));
+        // A CD takes space on its host, and outlives the deletion of its image. A shared rescue image is free, so that a full quota
+        // cannot prevent a repair.
+        let is_own = |image: &str| {
+            cd::image(object.urn.tenant(), image).is_some_and(|urn| urn.tenant() != SHARED_TENANT)
+        };
+        let rescue = object.rescue().filter(|rescue| is_own(&rescue.system.image));
+        let cds = object.cd().into_iter().chain(rescue.map(|rescue| &*rescue.content));
+        sums.add(Countable::StorageGb, cds.map(|cd| cd.size_bytes.div_ceil(1 << 30)).sum());
         sums.powered_on = u64::from(instance.power.on && !object.is_deleting());
     }
 
@@ -122,6 +132,14 @@ impl SpecRules for InstanceSpec {
         fields.set("powerState", instance.power_state);
         fields.set_some("powerStateSince", instance.power_state_since);
         fields.set_some("gpu", object.gpus());
+        let system = object.rescue().map(|rescue| &rescue.system);
+        fields.set_some(
+            "rescue",
+            system.map(|system| RescueStatus {
+                image: system.image.clone(),
+                login_name: system.login_name.clone(),
+            }),
+        );
     }
 
     fn explain_work(&self, state: &State, object: &Object, fleet: &dyn FleetCauses) -> Option<Explanation> {

@@ -5,3 +5,4 @@ mod instance;
 mod lifecycle;
 mod power;
 mod reports;
+mod rescue;

@@ -5,4 +5,5 @@ mod delete;
 mod launch;
 mod nics;
 mod rebuild;
+mod rescue;
 mod restore;

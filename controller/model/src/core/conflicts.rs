@@ -55,6 +55,7 @@ listed! {
         UpgradeHardware => "Upgrade the hardware",
         ChangeNics => "Attach or detach a NIC",
         ChangeCd => "Attach or eject a CD",
+        Rescue => "Enter or leave rescue mode",
         AddRoutedAddress => "Add a routed public address",
         DeleteInstance => "Delete an instance",
         AttachVolume => "Give a volume to another instance",

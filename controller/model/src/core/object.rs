@@ -39,7 +39,7 @@ pub use image::{DownloadProgress, ImageDetail, ImageDownload};
 pub use inference::{EndpointRollout, EngineSettings, ModelDetail, ModelFootprint, StoredModel};
 pub use instance::{
     DesiredPower, DetachingDisk, ImportedIdentity, InstanceDetail, OffCause, PendingBootVolume,
-    PendingChange, PendingDataVolume, PendingSize,
+    PendingChange, PendingDataVolume, PendingSize, RescueMode, RescueSystem,
 };
 pub use layout::{Layout, ReadError};
 pub use migration::{

@@ -227,6 +227,8 @@ impl ClusterVersion {
     pub const WITH_CHANGE_TRACKING: ClusterVersion = ClusterVersion(6);
     /// The first version in which an instance can have a CD drive.
     pub const WITH_CD_DRIVES: ClusterVersion = ClusterVersion(6);
+    /// The first version with a rescue mode for instances.
+    pub const WITH_RESCUE_MODE: ClusterVersion = ClusterVersion(6);
 
     /// Returns the next version.
     #[must_use]
@@ -285,6 +287,9 @@ impl Command {
             Self::Batch(batch) => {
                 let since = |step: &BatchStep| match step {
                     BatchStep::RevertEndpoint { .. } => Some(ClusterVersion::WITH_ENDPOINT_ROLLOUTS),
+                    BatchStep::Rescue { .. } | BatchStep::Unrescue(_) => {
+                        Some(ClusterVersion::WITH_RESCUE_MODE)
+                    }
                     BatchStep::RollBack { .. } => Some(ClusterVersion::WITH_RESTORES_IN_PLACE),
                     BatchStep::Put(put) | BatchStep::Create { put, .. } => Some(put.spec.since()),
                     BatchStep::Delete(_)

@@ -43,7 +43,7 @@ impl State {
         let is_endpoint = instance.manager().is_some_and(|manager| manager.kind() == Kind::ModelEndpoint);
         features.extend(is_endpoint.then_some(AgentFeature::ModelEndpoints));
         features.extend(instance.gpus().map(|_| AgentFeature::Gpus));
-        features.extend(instance.cd().map(|_| AgentFeature::CdDrives));
+        features.extend(instance.loaded_cd().map(|_| AgentFeature::CdDrives));
         features
     }
 
@@ -97,7 +97,8 @@ impl State {
         // One instance stands for each host.
         let mut affected: BTreeMap<AgentFeature, BTreeMap<&str, &Urn>> = BTreeMap::new();
         let has_new_cd = |instance: &&Object| {
-            instance.cd().is_some() && instance.cd() != before.get(&instance.urn).and_then(|old| old.cd())
+            instance.loaded_cd().is_some()
+                && instance.loaded_cd() != before.get(&instance.urn).and_then(|old| old.loaded_cd())
         };
         for instance in written.into_iter().filter(has_new_cd) {
             if let Some(on) = instance.placement().filter(|on| self.lacks(&on.host, AgentFeature::CdDrives)) {

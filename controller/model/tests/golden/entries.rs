@@ -409,7 +409,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::gpus::commands())
         .chain(crate::images::commands())
         .chain(crate::users::commands())
-        .chain([crate::workflows::restore_in_place()])
+        .chain([crate::workflows::restore_in_place(), crate::workflows::rescue()])
         .chain(crate::balancers::commands())
         .chain(crate::proxies::commands())
         .chain(crate::nat_gateways::commands())

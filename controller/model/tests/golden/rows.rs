@@ -367,7 +367,12 @@ fn objects() -> Vec<Object> {
     if let Detail::Instance(instance) = &mut with_cd.detail {
         instance.cd = Some(blob(BlobFormat::Raw).into());
     }
-    objects.extend([host, newer, with_cd]);
+    let mut rescued = newer.clone();
+    if let Detail::Instance(instance) = &mut rescued.detail {
+        let (system, content) = (crate::workflows::rescue_system(), blob(BlobFormat::Raw).into());
+        instance.rescue = Some(Box::new(rempart_model::RescueMode { system, content, was_on: true }));
+    }
+    objects.extend([host, newer, with_cd, rescued]);
     let mut snapshotted =
         objects.iter().find(|object| object.spec.kind() == Kind::BlockStorage).unwrap().clone();
     let mut releasing = objects.iter().find(|object| object.spec.kind() == Kind::Instance).unwrap().clone();
@@ -586,6 +591,7 @@ fn instance(off_cause: OffCause) -> InstanceDetail {
         silent: false,
         service: None,
         cd: None,
+        rescue: None,
         imported: None,
         pending: None,
         replaced: Default::default(),

@@ -3,7 +3,7 @@
 use rempart_api::{Kind, Urn};
 use rempart_model::{
     BatchCommand, BatchOrigin, BatchStep, Command, DeleteCommand, Detail, ExpectedVersion, Object, Owner,
-    PendingBootVolume, PendingChange, PendingSize, ScheduleDetail,
+    PendingBootVolume, PendingChange, PendingSize, RescueSystem, ScheduleDetail,
 };
 use serde_json::json;
 
@@ -107,4 +107,22 @@ pub(crate) fn rows_of_restores(objects: &[Object]) -> [Object; 2] {
         settings.buses = serde_json::from_value(json!(["virtio", null])).unwrap();
     }
     [instance, backup]
+}
+
+pub(crate) fn rescue_system() -> RescueSystem {
+    RescueSystem {
+        image: "public/rescue".into(),
+        login_name: "root".into(),
+        ssh_keys: vec!["ssh-ed25519 AAAA".into()],
+    }
+}
+
+pub(crate) fn rescue() -> Command {
+    let urn = urn(Kind::Instance);
+    let steps = vec![
+        BatchStep::Rescue { urn: urn.clone(), system: rescue_system().into() },
+        BatchStep::Unrescue(urn.clone()),
+    ];
+    let origin = BatchOrigin::Workflow { name: "rescue".into(), urn };
+    Command::Batch(Box::new(BatchCommand { origin, expected: Vec::new(), steps }))
 }

@@ -252,10 +252,14 @@ impl AppliedEntry<'_> {
         Some("running guest rebuilt")
     }
 
-    /// Returns whether the entry may leave an instance off that was meant to run: a stop, a deletion, a suspension, or a host's
-    /// report that the guest stopped by itself.
+    /// Returns whether the entry may leave an instance off that was meant to run: a stop, a deletion, a suspension, the end of
+    /// a stopped instance's rescue, or a host's report that the guest stopped by itself.
     fn may_stop(&self, object: &Object) -> bool {
+        let rescue = self.before.by_uid(object.uid).and_then(|old| old.rescue());
+        let ends_rescue =
+            object.rescue().is_none() || pending(object).is_some_and(|change| change.boot_volume.is_some());
         match self.command {
+            Command::Batch(_) if ends_rescue && rescue.is_some_and(|rescue| !rescue.was_on) => true,
             Command::Power(power) => power.action == PowerAction::Stop,
             Command::Instance(command) => command.action == InstanceAction::Stop,
             Command::Delete(_) | Command::Batch(_) => self.requests_deletion(&object.urn),

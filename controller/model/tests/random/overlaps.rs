@@ -166,6 +166,7 @@ impl World {
                 self.run_workflow(instance(), "restore", json!({"backup": "b", "inPlace": true}));
             }
             Request::ChangeNics => self.run_workflow(instance(), "attach-nic", json!({"network": {}})),
+            Request::Rescue => self.run_workflow(instance(), "rescue", json!({"image": "installer"})),
             Request::ChangeCd => self.run_workflow(instance(), "attach-cd", json!({"image": "installer"})),
             Request::AddRoutedAddress => {
                 self.run_workflow(in_w1(Kind::PublicIp, "routed"), "move", json!({"instance": "i0"}));

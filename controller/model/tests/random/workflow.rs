@@ -27,7 +27,7 @@ use crate::spec::{blob, name_of_host, spec, urn};
 use crate::world::World;
 
 /// Events that the scenarios with workflows must cover.
-pub(crate) const EXERCISED: [&str; 34] = [
+pub(crate) const EXERCISED: [&str; 36] = [
     "create-nat-gateway",
     "edit-routes",
     "serve",
@@ -50,6 +50,8 @@ pub(crate) const EXERCISED: [&str; 34] = [
     "detach-nic",
     "attach-cd",
     "eject-cd",
+    "rescue",
+    "unrescue",
     "move",
     "running guest resized",
     "running guest rebuilt",

@@ -19,6 +19,8 @@ const verbs = {
   "detach-nic": ["detached a network interface from", "detach a network interface from"],
   "attach-cd": ["attached a CD to", "attach a CD to"],
   "eject-cd": ["ejected the CD of", "eject the CD of"],
+  rescue: ["turned on rescue mode for", "turn on rescue mode for"],
+  unrescue: ["turned off rescue mode for", "turn off rescue mode for"],
   configure: ["configured", "configure"],
   "edit-routes": ["changed the routes of", "change the routes of"],
   grow: ["enlarged", "enlarge"],

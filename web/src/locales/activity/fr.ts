@@ -21,6 +21,8 @@ const verbs: typeof en.verbs = {
   "detach-nic": ["retiré une interface réseau de", "retirer une interface réseau de"],
   "attach-cd": ["inséré un CD dans", "insérer un CD dans"],
   "eject-cd": ["éjecté le CD de", "éjecter le CD de"],
+  rescue: ["activé le mode de secours de", "activer le mode de secours de"],
+  unrescue: ["désactivé le mode de secours de", "désactiver le mode de secours de"],
   configure: ["configuré", "configurer"],
   "edit-routes": ["modifié les routes de", "modifier les routes de"],
   grow: ["agrandi", "agrandir"],

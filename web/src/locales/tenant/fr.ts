@@ -31,6 +31,21 @@ export const tenant: typeof en = {
   changeCd: "Changer de CD",
   ejectCd: "Éjecter le CD",
   ejectCdHint: (image) => `Le CD ${image} sera éjecté, même si le système l’utilise encore.`,
+  rescue: "Mode de secours",
+  rescueTitle: (name) => `Démarrer ${name} en mode de secours ?`,
+  rescueHint:
+    "L’instance démarre sur l’image ISO d’un système de secours, avec ses volumes et ses interfaces réseau. Rempart ne monte ni ne modifie les volumes, et vos données utilisateur ne sont pas exécutées.",
+  rescueRunningHint: "Le système sera d’abord arrêté. L’arrêt sera forcé au bout de 30 secondes.",
+  rescueKeysHint:
+    "Une clé publique par ligne. Les clés sélectionnées ou collées ne s’appliquent qu’au système de secours. Par défaut, il utilise celles de l’instance.",
+  noRescueImage:
+    "Aucune image ISO ne porte le nom « rescue ». Demandez à votre opérateur d’en partager une, ou utilisez l’image ISO d’un système live.",
+  chooseIsoImage: "Choisissez une image ISO",
+  enterRescue: "Activer le mode de secours",
+  rescueNotice: "Cette instance est en mode de secours.",
+  rescueNoticeHint: (image) => `Tant que ce mode est actif, elle démarre sur l’image ISO ${image}, et non sur son propre système.`,
+  leaveRescue: "Quitter le mode de secours",
+  leaveRescueHint: "Le système de secours sera arrêté. Seules les modifications enregistrées sur ses volumes sont conservées.",
   resizeRunningHint: "Le système sera arrêté proprement, puis redémarré avec la nouvelle taille.",
   rebuild: "Réinstaller",
   rebuildTitle: (name) => `Réinstaller ${name} ?`,

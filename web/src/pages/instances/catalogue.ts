@@ -6,6 +6,7 @@ import { usageOf } from "../../api/quota";
 import type { Image, Network, Region, SecurityGroup, Sku, SshKey, StorageSku, Tenant, Usages, Workspace } from "../../api/resource";
 import { listSkus } from "../../api/skus";
 import { DEFAULT_NETWORK } from "../../api/workflow";
+import { isIso } from "../images/card";
 import { listPullable, needsPull } from "./distributions";
 import { smallestFirst } from "./sizes";
 
@@ -44,6 +45,12 @@ async function listImagesAndDistributions(tenant: string): Promise<Image[]> {
 export function imageName({ metadata: { name, ref } }: Image, all: readonly Image[]): string {
   const isHidden = all.find((image) => image.metadata.name === name)?.metadata.ref !== ref;
   return isHidden ? `public/${name}` : name;
+}
+
+/** Lists the names by which a workflow finds the ISO images. */
+export async function listIsoNames(tenant: string): Promise<string[]> {
+  const images = await listImages(tenant);
+  return images.filter(isIso).map((image) => imageName(image, images));
 }
 
 export async function loadCatalogue(tenant: string, workspace: string): Promise<Catalogue> {

@@ -12,8 +12,7 @@ import { useTask } from "../../components/dialog";
 import { Select } from "../../components/field";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
-import { isIso } from "../images/card";
-import { imageName, listImages } from "./catalogue";
+import { listIsoNames } from "./catalogue";
 import { NoIsoImages } from "./images";
 import { imageArgument } from "./launch";
 
@@ -23,7 +22,7 @@ export const cdOf = (view: Instance) => view.extensions?.["rempart.compute/cd"];
 type Props = { view: Instance } & Pick<ButtonProps, "kind">;
 
 export const CdButtons = (props: Props) =>
-  managerOf(props.view) ? null : (
+  managerOf(props.view) || props.view.status?.rescue ? null : (
     <>
       <AttachCd {...props} /> {cdOf(props.view) && <EjectCd {...props} />}
     </>
@@ -34,10 +33,7 @@ function AttachCd({ view, kind }: Props) {
   const [names, setNames] = useState<string[]>();
   const [chosen, setChosen] = useState<string>();
   const { problem, run } = useTask();
-  const load = async () => {
-    const images = await listImages(tenant);
-    setNames(images.filter(isIso).map((image) => imageName(image, images)));
-  };
+  const load = () => listIsoNames(tenant).then(setNames);
   const image = chosen ?? names?.[0];
   const isEmpty = names?.length === 0;
   return (

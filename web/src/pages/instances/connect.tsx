@@ -38,10 +38,11 @@ interface Props {
 export function HowToConnect({ view, exposed, isLoading }: Props) {
   const hasNic = nicsOf(view).length > 0;
   const { metadata, spec, status, annotations } = view;
-  const user = annotations?.["rempart.login-name"] ?? "root";
+  const user = status?.rescue?.loginName ?? annotations?.["rempart.login-name"] ?? "root";
   const direct = exposed.find((item) => !item.groups || openRules(item).some(admitsSsh));
   const tunnelled = cliIn(metadata, "ssh", metadata.name);
-  const hasKey = Boolean(spec.sshKeys?.length) || SETS_KEY.test(spec.userData ?? "");
+  // A rescue system may have keys of its own, which the API does not show.
+  const hasKey = Boolean(status?.rescue || spec.sshKeys?.length) || SETS_KEY.test(spec.userData ?? "");
   const hasPassword = SETS_PASSWORD.test(spec.userData ?? "");
   const withoutCredentials = cdOf(view) === undefined ? t.noCredentialsGiven : t.useInstalledAccount;
   const offersSsh = hasNic && (hasKey || !hasPassword);

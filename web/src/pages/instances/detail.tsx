@@ -36,6 +36,7 @@ import { MaintenanceEvents } from "./maintenance";
 import { Nics } from "./nics";
 import { PowerButton, Start } from "./power";
 import { Rebuild } from "./rebuild";
+import { Rescue, RescueNotice, onlyReportsRescue } from "./rescue";
 
 export function InstanceDetail({ params }: { params: Params }) {
   const { tenant = "", workspace = "", name = "" } = params;
@@ -107,6 +108,7 @@ export function InstanceDetail({ params }: { params: Params }) {
               {!on && <Start view={view} />}
               {on && <PowerButton action="restart" view={view} />}
               {canStop(view) && <PowerButton action="stop" view={view} />}
+              <Rescue view={view} />
               <Rebuild view={view} />
               <Delete view={view} onDone={() => navigate(inside)} />
             </>
@@ -119,7 +121,8 @@ export function InstanceDetail({ params }: { params: Params }) {
           <a href={pageUrl(manager)}>{t.openEndpoint(nameOf(manager))}</a>
         </div>
       )}
-      <Explanation view={view} />
+      <RescueNotice view={view} />
+      {!onlyReportsRescue(view) && <Explanation view={view} />}
       <Warnings warnings={notes?.warnings} />
       {notes?.password && (
         <div class="notice busy">

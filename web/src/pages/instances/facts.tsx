@@ -51,7 +51,7 @@ export function Facts({ view, nics, publicAddresses, size, boot }: FactsProps) {
       </Fact>
       <Fact term={t.zone}>{spec.zone}</Fact>
       <Fact term={t.image}>{nameOf(image ?? "")}</Fact>
-      {!isManaged && (
+      {!isManaged && !status?.rescue && (
         <Fact term="CD">
           {cdOf(view) || t.none} <CdButtons view={view} kind="quiet" />
         </Fact>

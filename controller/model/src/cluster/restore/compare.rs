@@ -239,8 +239,10 @@ impl Tx {
         match &mut changed.detail {
             Detail::Instance(instance) => {
                 instance.power.restart = false;
+                // The rescue may have ended long ago, and the next reboot of the host must not bring it back.
+                instance.rescue = None;
                 instance.keep_replaced_volumes();
-                if item.going {
+                if item.going || !item.running && object.runs_only_for_rescue() {
                     instance.stay_off();
                 }
                 if item.running {

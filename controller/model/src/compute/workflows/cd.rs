@@ -26,7 +26,13 @@ impl Plan<AttachCd, InstanceSpec> for Planner<'_> {
         self.authorise(urn, VerbSet::PUT, "change")?;
         let (instance, image) = (self.existing(urn)?, self.image(urn, &request.image)?);
         self.attach_cd(urn, cd_of(&image).ok_or_else(|| invalid("/image", not_an_iso(&image.urn)))?)?;
-        if is_on(&instance) && !instance.extensions.contains_key(CD) {
+        if instance.rescue().is_some() {
+            self.warn(message!(
+                "cd.after-rescue",
+                "instance {} gets the CD when it leaves rescue mode",
+                urn.name()
+            ));
+        } else if is_on(&instance) && !instance.extensions.contains_key(CD) {
             self.warn(message!(
                 "cd.needs-restart",
                 "instance {} was started without a CD drive; restart the instance to give it one",

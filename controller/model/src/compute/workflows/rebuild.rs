@@ -162,7 +162,9 @@ impl Planner<'_> {
             self.authorise(&instance.urn, VerbSet::START, "start")?;
         }
         self.change(step, VerbSet::PUT, "change")?;
-        if restarts {
+        if replaces_volumes && instance.runs_only_for_rescue() {
+            self.warn_of_stop(&instance.urn);
+        } else if restarts {
             self.note(ChangeAction::Restart, &instance.urn);
         }
         Ok(())

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{DeleteCommand, PutCommand};
-use crate::core::object::PendingBootVolume;
+use crate::core::object::{PendingBootVolume, RescueSystem};
 
 /// See [`super::Command::Batch`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -95,6 +95,15 @@ pub enum BatchStep {
         /// The reason why its change has failed.
         reason: String,
     },
+    /// Starts or restarts an instance in rescue mode.
+    Rescue {
+        /// The instance.
+        urn: Urn,
+        /// The system to boot.
+        system: Box<RescueSystem>,
+    },
+    /// Takes an instance out of rescue mode.
+    Unrescue(Urn),
 }
 
 impl BatchStep {
@@ -104,6 +113,8 @@ impl BatchStep {
             BatchStep::Put(put) | BatchStep::Create { put, .. } => &put.urn,
             BatchStep::Delete(DeleteCommand { urn, .. })
             | BatchStep::Start(urn)
+            | BatchStep::Rescue { urn, .. }
+            | BatchStep::Unrescue(urn)
             | BatchStep::Resize { urn, .. }
             | BatchStep::RollBack { urn, .. }
             | BatchStep::RevertEndpoint { urn, .. }
@@ -118,6 +129,8 @@ impl BatchStep {
             BatchStep::Delete(_) => "delete",
             BatchStep::Start(_) => "start",
             BatchStep::Resize { .. } => "resize",
+            BatchStep::Rescue { .. } => "rescue",
+            BatchStep::Unrescue(_) => "unrescue",
             BatchStep::ReplaceBootVolume { .. } => "rebuild",
             BatchStep::RollBack { .. } | BatchStep::RevertEndpoint { .. } => "restore",
         }

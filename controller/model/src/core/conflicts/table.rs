@@ -82,6 +82,16 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             | Rebuilding | RestoringInPlace | Changing | RestoringSnapshot | CreatingImage
             | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
+        Operation::Rescue => match activity {
+            // The target was prepared for the current system.
+            PreparingMigration | Transferring | StoppedForMigration => Refuse,
+            // The new boot volume ends rescue mode.
+            Rebuilding | RestoringInPlace => Refuse,
+            Resizing | RestoringSnapshot => Wait,
+            Detaching | DetachingOverdue | Attaching | EnteringPool | AwaitingCapacity | Changing
+            | CreatingImage | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp
+            | RestoringBackup => Allow,
+        },
         Operation::DeleteInstance => match activity {
             PreparingMigration | Transferring | StoppedForMigration | Attaching | AwaitingCapacity
             | Resizing | Rebuilding | RestoringInPlace => Supersede,

@@ -65,6 +65,7 @@ fn request(
         Operation::Rebuild => run(world, "rebuild", json!({})),
         Operation::RestoreInPlace => run(world, "restore", json!({"backup": "monday", "inPlace": true})),
         Operation::ChangeNics => run(world, "attach-nic", json!({"nic": name})),
+        Operation::Rescue => run(world, "rescue", json!({"image": "installer"})),
         Operation::ChangeCd => run(world, "attach-cd", json!({"image": "installer"})),
         Operation::ChangeBootVolume => (vm(), set(world, &vm(), "bootVolume", json!({"deviceRef": "spare"}))),
         Operation::ChangeDataVolumes => {

@@ -59,6 +59,8 @@ pub struct InstanceDetail {
     pub service: Option<Box<ServiceDetail>>,
     /// The content that the image in the CD drive had when it was attached.
     pub cd: Option<Arc<BlobSpec>>,
+    /// Set while the instance is in rescue mode.
+    pub rescue: Option<Box<RescueMode>>,
 }
 
 impl InstanceDetail {
@@ -100,6 +102,11 @@ impl InstanceDetail {
         }
     }
 
+    /// Returns the file in the CD drive. A rescue image takes the place of the instance's own CD.
+    pub(crate) fn loaded_cd(&self) -> Option<&Arc<BlobSpec>> {
+        self.rescue.as_ref().map(|rescue| &rescue.content).or(self.cd.as_ref())
+    }
+
     /// Makes the guest stay off, also after a pending change.
     pub(crate) fn stay_off(&mut self) {
         self.power.on = false;
@@ -120,6 +127,30 @@ impl InstanceDetail {
     pub fn initial_uefi_variables(&self) -> Option<&str> {
         self.imported.as_ref()?.uefi_variables.as_deref()
     }
+}
+
+/// The system that an instance boots in rescue mode.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RescueSystem {
+    /// The ISO image, as `NAME` or `public/NAME`.
+    pub image: String,
+    /// The login name for SSH.
+    pub login_name: String,
+    /// The public keys that it accepts.
+    pub ssh_keys: Vec<String>,
+}
+
+/// The state of an instance in rescue mode.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RescueMode {
+    /// The requested system.
+    pub system: RescueSystem,
+    /// The content that its image had at the time of the request.
+    pub content: Arc<BlobSpec>,
+    /// Whether the instance's own system was meant to run when the rescue began.
+    pub was_on: bool,
 }
 
 /// A change that is made as soon as the guest has stopped.
@@ -273,6 +304,7 @@ struct StoredInstance {
     awaited: Option<Box<AwaitedChanges>>,
     service: Option<Box<ServiceDetail>>,
     cd: Option<Arc<BlobSpec>>,
+    rescue: Option<Box<RescueMode>>,
 }
 
 impl From<StoredInstance> for InstanceDetail {
@@ -300,6 +332,7 @@ impl From<StoredInstance> for InstanceDetail {
             awaited: stored.awaited,
             service: stored.service,
             cd: stored.cd,
+            rescue: stored.rescue,
         }
     }
 }
@@ -332,6 +365,7 @@ impl From<InstanceDetail> for StoredInstance {
             awaited: detail.awaited,
             service: detail.service,
             cd: detail.cd,
+            rescue: detail.rescue,
         }
     }
 }

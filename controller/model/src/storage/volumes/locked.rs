@@ -5,12 +5,13 @@ use crate::core::object::{Object, SnapshotState};
 use crate::core::state::State;
 
 /// The reasons that a missing key replaces: waits that it prolongs, and hints to restart a guest that could not start again.
-const REPLACED: [&str; 7] = [
+const REPLACED: [&str; 8] = [
     "AwaitingMigration",
     "BeingTaken",
     "BeingStored",
     "Restoring",
     "TakesEffectAtNextStart",
+    "RescueMode",
     "AsksForNoAddress",
     "UserDataNotRead",
 ];

@@ -93,8 +93,8 @@ pub(super) fn request(state: &State, name: &'static str, pick: u8, choice: u16) 
         "create-network" => (Urn::in_workspace(Kind::Network, "t1", choice.workspace(), "n1"), json!({})),
         "attach-nic" if choice.bits(0, 2) == 3 => (instance()?, json!({"nic": other(Kind::Nic)?.name()})),
         "attach-nic" => (instance()?, json!({"network": choice.network()})),
-        "attach-cd" => (instance()?, json!({"image": "installer"})),
-        "eject-cd" => (instance()?, json!({})),
+        "attach-cd" | "rescue" => (instance()?, json!({"image": "installer"})),
+        "eject-cd" | "unrescue" => (instance()?, json!({})),
         "detach-nic" => {
             let nic = existing(state, Kind::Nic, pick)?;
             let user = state.referrers(&nic).next()?.urn.clone();
