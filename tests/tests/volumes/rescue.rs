@@ -90,7 +90,9 @@ async fn unbootable_guest_is_repaired_across_a_migration_and_a_failover() {
     second.daemon.take().expect("it runs").kill();
     second.hypervisor.cut_power().expect("they end");
     wait_for_field(&fixture, &host(1 - first), "failover").await;
-    fixture.operator.act(&host(1 - first), "fence").await.expect("accepted");
+    for action in ["fence", "recover"] {
+        fixture.operator.act(&host(1 - first), action).await.expect("accepted");
+    }
     assert_eq!(ssh(&fixture, "new", TRACES).await, "0 0");
     assert!(
         std::fs::read(&store).expect("the store has followed") == variables,
