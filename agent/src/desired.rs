@@ -349,6 +349,9 @@ impl Instance {
     }
 }
 
+/// The number of SATA ports for CD drives. The next port is that of a SATA boot disk.
+pub const MAX_CD_DRIVES: usize = 3;
+
 /// Guest-visible hardware, allocated once by the controllers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hardware {
@@ -375,6 +378,9 @@ pub struct Hardware {
     /// The raw image in each CD drive; `None` for an empty one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cd_drives: Vec<Option<Blob>>,
+    /// Whether the boot disk is on SATA and the NICs are e1000e.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub emulated_devices: bool,
 }
 
 /// The GPUs that a guest gets at each start.

@@ -158,7 +158,11 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         .with_admission(admission.clone())
         .with_gpus(Gpus::new(arguments.gpus, "/".into(), data.gpus_dir()));
     let host_shutdown = HostShutdown::from_file(arguments.libvirt_guests_file);
-    let libvirt = Arc::new(Libvirt::connect(&arguments.libvirt_uri)?.heeding(host_shutdown));
+    let libvirt = Arc::new(
+        Libvirt::connect(&arguments.libvirt_uri)?
+            .heeding(host_shutdown)
+            .with_log_dir(arguments.migration.libvirt_log_dir.clone()),
+    );
     let hypervisor: Arc<dyn Hypervisor> = libvirt.clone();
     let images = ImageStore::new(image_dir, data.image_records_dir());
     let host = HostContext { boot_id: boot_id.clone(), data, images };

@@ -458,7 +458,7 @@ pub fn guest(
             limits: volume.map(|volume| volume.limits).unwrap_or_default(),
         }
     });
-    let nics = hardware.nics.iter().filter(|nic| nic.network.is_some()).map(guest_nic);
+    let nics = hardware.nics.iter().filter(|nic| nic.network.is_some());
     Some(Guest {
         uuid: instance.uid,
         machine: hardware.machine.clone(),
@@ -468,15 +468,22 @@ pub fn guest(
         vcpus: hardware.vcpus,
         memory_mib: hardware.memory_mib,
         disks: disks.collect(),
-        nics: nics.collect(),
+        nics: nics.map(|nic| guest_nic(nic, hardware.emulated_devices)).collect(),
         gpus: Vec::new(),
         cd_drives: hardware.cd_drives.iter().map(|cd| Some(host.images.file(cd.as_ref()?))).collect(),
+        emulated_devices: hardware.emulated_devices,
         is_rescue: instance.rescue.is_some(),
         seed: data.seed_file(instance.uid),
         run_dir: data.run_dir(instance.uid),
     })
 }
 
-fn guest_nic(nic: &Nic) -> GuestNic {
-    GuestNic { tap: rempart_net::tap(nic.uid), mac: nic.mac.clone(), mtu: nic.mtu, slot: nic.slot }
+fn guest_nic(nic: &Nic, is_emulated: bool) -> GuestNic {
+    GuestNic {
+        tap: rempart_net::tap(nic.uid),
+        mac: nic.mac.clone(),
+        mtu: nic.mtu,
+        slot: nic.slot,
+        is_emulated,
+    }
 }

@@ -86,6 +86,7 @@ impl Fixture {
             nics: vec![],
             gpus: Vec::new(),
             cd_drives: Vec::new(),
+            emulated_devices: false,
             is_rescue: false,
             seed: files.join("seed.img"),
             run_dir: files.clone(),

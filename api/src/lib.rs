@@ -32,6 +32,7 @@ pub mod fields;
 pub mod fleet;
 pub mod fleet_network;
 pub mod gpu;
+pub mod hardware;
 pub mod identity;
 pub mod image;
 pub mod inference;

@@ -7,9 +7,9 @@ pub(crate) mod suggestions;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::{
-    apply, audit, cd, change, cluster, console, context, create, dependence, export, failover, fleet, host,
-    image, import, launch, mcp, migration, model, net, power, protection, public_ip, rebuild, rescue, resize,
-    security_group, sovereignty, ssh, ssh_key, volume, web,
+    apply, audit, cd, change, cluster, console, context, create, dependence, export, failover, fleet,
+    hardware, host, image, import, launch, mcp, migration, model, net, power, protection, public_ip, rebuild,
+    rescue, resize, security_group, sovereignty, ssh, ssh_key, volume, web,
 };
 use crate::plumbing::argument;
 use crate::plumbing::kinds::KindName;
@@ -171,6 +171,8 @@ The default is normal if all volumes of the instance are in Ceph; otherwise it w
 operator's recovery. With off, a recovery leaves it stopped. An instance with a local volume is never
 restarted automatically, whatever its priority.")]
     SetFailover(failover::SetFailover),
+    /// Switch an instance between virtio and compatible devices
+    SetHardware(hardware::SetHardware),
     /// Delete resources and wait for completion
     #[command(visible_alias = "rm")]
     Delete(Delete),

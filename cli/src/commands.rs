@@ -16,6 +16,7 @@ pub(crate) mod endpoint;
 pub(crate) mod export;
 pub(crate) mod failover;
 pub(crate) mod fleet;
+pub(crate) mod hardware;
 pub(crate) mod host;
 pub(crate) mod image;
 pub(crate) mod import;

@@ -10,7 +10,7 @@ INPUT_PACKAGES+=(xorriso)
 # The cloud kernel has drivers for neither SATA nor USB.
 KERNEL_META_PACKAGE="linux-image-amd64"
 GUEST_PACKAGES+=(eject)
-MODULES+=(ahci sr_mod xhci_pci usbhid hid_generic)
+MODULES+=(ahci sr_mod sd_mod e1000e xhci_pci usbhid hid_generic)
 
 make_image() {
     local work=$1 inputs=$2 cd=$1/cd

@@ -5,6 +5,7 @@
 use rempart_api::cd::CD;
 use rempart_api::client::Client;
 use rempart_api::failover::FAILOVER;
+use rempart_api::hardware::PROFILE;
 use rempart_api::workflow::ChangeAction;
 use rempart_api::{Kind, ResourceView, settings};
 use serde_json::Value as Json;
@@ -32,9 +33,9 @@ pub fn changes(resource: &Resource, prior: &Object, mut planned: Json) -> Json {
 }
 
 /// The extensions that a configuration manages only if it names them.
-const OPTIONAL_EXTENSIONS: [&str; 2] = [FAILOVER, CD];
+const OPTIONAL_EXTENSIONS: [&str; 3] = [FAILOVER, CD, PROFILE];
 
-/// Hides a failover priority or a CD that was set outside the state `known`, so that no plan removes it.
+/// Hides an optional extension that was set outside the state `known`, so that no plan removes it.
 pub fn hide_unmanaged(known: &Object, view: &mut ResourceView) {
     let is_managed =
         |key: &str| matches!(known.get("extensions"), Some(Value::Object(all)) if all.contains_key(key));
@@ -43,10 +44,10 @@ pub fn hide_unmanaged(known: &Object, view: &mut ResourceView) {
     }
 }
 
-/// Private state that marks an instance whose failover priority or CD comes from its import.
+/// Private state that marks an instance whose optional extensions come from its import.
 pub const IMPORTED_EXTENSIONS: &[u8] = b"imported-priority";
 
-/// Keeps the failover priority and the CD that an import found, while the configuration has no extensions. Returns whether it does.
+/// Keeps the optional extensions that an import found, while the configuration has no extensions. Returns whether it does.
 pub fn keep_imported_extensions(prior: Option<&Object>, private: &[u8], config: &mut Object) -> bool {
     let Some(Value::Object(found)) = prior.and_then(|prior| prior.get("extensions")) else { return false };
     let is_imported = private == IMPORTED || private.ends_with(IMPORTED_EXTENSIONS);

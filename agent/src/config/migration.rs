@@ -25,7 +25,7 @@ pub struct MigrationSettings {
     /// to 16 times for a guest that writes too quickly.
     #[arg(long, env = "REMPART_AGENT_MIGRATION_PAUSE_MS", value_parser = value::number::<u64>(1..=60_000))]
     pub migration_pause_ms: Option<u64>,
-    /// Directory of libvirt's logs, from which the agent removes the wrapped volume keys of migrated guests.
+    /// Directory of libvirt's logs, from which the agent removes the wrapped keys of volumes.
     #[arg(long, env = "REMPART_AGENT_LIBVIRT_LOG_DIR", default_value = "/var/log/libvirt")]
     pub libvirt_log_dir: PathBuf,
 }

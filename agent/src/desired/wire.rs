@@ -359,6 +359,7 @@ fn hardware(message: wire::Hardware) -> Result<Hardware, String> {
         nics: message.nics.into_iter().map(nic).collect::<Result<_, _>>()?,
         gpus: message.gpus.map(gpus).transpose()?,
         cd_drives: cd_drives(message.cd_drives)?,
+        emulated_devices: message.emulated_devices,
     };
     let mut slots: Vec<u32> = hardware.disks.iter().map(|disk| disk.slot).collect();
     slots.extend(hardware.nics.iter().map(|nic| nic.slot));
@@ -369,7 +370,7 @@ fn hardware(message: wire::Hardware) -> Result<Hardware, String> {
 }
 
 fn cd_drives(drives: Vec<wire::CdDrive>) -> Result<Vec<Option<Blob>>, String> {
-    ensure(drives.len() <= 6, "the SATA controller has only six ports for CD drives")?;
+    ensure(drives.len() <= super::MAX_CD_DRIVES, "the SATA controller has only three ports for CD drives")?;
     let mut images = drives.iter().filter_map(|drive| drive.image.as_ref());
     ensure(images.all(|image| image.format() == wire::ImageFormat::Raw), "a CD must be a raw image")?;
     drives.into_iter().map(|drive| drive.image.map(blob).transpose()).collect()

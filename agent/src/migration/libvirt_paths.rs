@@ -1,12 +1,12 @@
 //! The files in libvirt's directories that a migration uses: sockets, QEMU's pid file and a guest's log.
 
 use crate::durable::or_missing;
+use crate::vm::guest_log;
 use crate::vm::sockets::LibvirtRunDir;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use uuid::Uuid;
 
@@ -44,31 +44,10 @@ impl LibvirtPaths {
         Ok(is_guest.then_some(QemuProcess(process)))
     }
 
-    /// Overwrites the wrapped volume keys in a guest's log. An incoming QEMU needs them on its command line, which libvirt logs, and
-    /// the key that unwraps them is on the same disk.
+    /// Overwrites the wrapped volume keys in a guest's log.
     pub(super) fn remove_logged_keys(&self, instance: Uuid) -> io::Result<()> {
-        let path = self.log_dir.join(format!("qemu/rempart-{instance}.log"));
-        let Some(log) = or_missing(fs::read(&path))? else { return Ok(()) };
-        let keys = wrapped_keys(&log);
-        if keys.is_empty() {
-            return Ok(());
-        }
-        let file = OpenOptions::new().write(true).open(&path)?;
-        keys.into_iter().try_for_each(|key| file.write_all_at(&vec![b'-'; key.len()], key.start as u64))?;
-        file.sync_data()
+        guest_log::remove_keys(&self.log_dir, instance)
     }
-}
-
-/// Returns the positions of the `data` values of QEMU's secret objects.
-fn wrapped_keys(log: &[u8]) -> Vec<std::ops::Range<usize>> {
-    const FIELD: &[u8] = b"\",\"data\":\"";
-    let starts = log
-        .windows(FIELD.len())
-        .enumerate()
-        .filter(|(_, window)| *window == FIELD)
-        .map(|(at, _)| at + FIELD.len());
-    let value = |start: usize| Some(start..start + log[start..].iter().position(|byte| *byte == b'"')?);
-    starts.filter_map(value).filter(|value| log[value.start] != b'-').collect()
 }
 
 impl QemuProcess {

@@ -23,7 +23,7 @@ pub(super) struct HotPlug {
     pub(super) steps: Vec<Action>,
     /// Whether any change is outstanding, including those whose steps must wait.
     pub(super) is_pending: bool,
-    /// Whether a device has no free port, and so appears only at the next start.
+    /// Whether a device cannot be hot-plugged, and so changes only at the next start.
     pub(super) awaits_restart: bool,
     /// Changes to the I/O limits of attached disks, which do not affect progress.
     pub(super) limits: Vec<Action>,
@@ -58,7 +58,9 @@ impl HotPlug {
         let disks = guest.disks.iter().filter(|disk| !attached.disks.contains_key(&disk.volume));
         let nics = guest.nics.iter().filter(|nic| !attached.taps.contains(&nic.tap));
         let mut missing_slots = disks.clone().map(|disk| disk.slot).chain(nics.map(|nic| nic.slot));
-        let awaits_restart = !missing_slots.all(has_port) || cd::awaits_restart(&guest, attached);
+        let awaits_restart = !missing_slots.all(has_port)
+            || cd::awaits_restart(&guest, attached)
+            || guest.emulated_devices != attached.emulated_devices;
 
         let mut steps = nic_steps(record, attached, is_free);
         let mut is_pending = !steps.is_empty();
@@ -110,7 +112,7 @@ fn nic_steps(
     let mut steps = Vec::new();
     for desired in record.instance.hardware.iter().flat_map(|hardware| &hardware.nics) {
         let Some(network) = desired.network else { continue };
-        let nic = super::guest_nic(desired);
+        let nic = super::guest_nic(desired, attached.emulated_devices);
         if attached.links_down.contains(&nic.tap) {
             steps.push(Action::AttachNic { network, nic: desired.uid });
             steps.push(Action::EnableLink(instance, nic.tap));

@@ -215,10 +215,19 @@ fn power_actions(input: PlanInput<'_>, record: &InstanceRecord, moves: Vec<Power
     let has_tap =
         |nic: &&Nic| launched.is_none_or(|domain| domain.attached.taps.contains(&rempart_net::tap(nic.uid)));
     let mut actions = Vec::new();
+    let is_encrypted =
+        |volume: &Uuid| input.ledger.volumes.get(volume).is_some_and(|record| record.volume.encrypted);
     for power_move in moves {
         let action = match power_move {
             PowerMove::Record(record) => Action::RecordPower(uid, record),
-            PowerMove::Start => start(input, record),
+            PowerMove::Start => {
+                // A SATA disk cannot be hot-plugged, so QEMU needs its key from the start.
+                let is_sata =
+                    record.instance.hardware.as_ref().is_some_and(|hardware| hardware.emulated_devices);
+                let boot = record.instance.volumes().next();
+                actions.extend(boot.filter(|boot| is_sata && is_encrypted(boot)).map(Action::GiveKey));
+                start(input, record)
+            }
             PowerMove::Resume => {
                 // The guest must not execute before the rules of its networks are in force.
                 let nics =
@@ -227,9 +236,6 @@ fn power_actions(input: PlanInput<'_>, record: &InstanceRecord, moves: Vec<Power
                     nics.filter_map(|nic| Some(Action::AttachNic { network: nic.network?, nic: nic.uid }));
                 actions.extend(nics);
                 // Resuming attaches the encrypted disks, which need their keys.
-                let is_encrypted = |volume: &Uuid| {
-                    input.ledger.volumes.get(volume).is_some_and(|record| record.volume.encrypted)
-                };
                 actions.extend(record.instance.volumes().filter(is_encrypted).map(Action::GiveKey));
                 Action::Resume(uid)
             }

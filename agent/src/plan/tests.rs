@@ -60,6 +60,7 @@ pub(crate) fn instance() -> Instance {
         hardware: Some(Hardware {
             gpus: None,
             cd_drives: Vec::new(),
+            emulated_devices: false,
             machine: "pc-q35-7.2".into(),
             cpu_model: "Nehalem".into(),
             cpu_features: Vec::new(),

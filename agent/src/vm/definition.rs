@@ -42,7 +42,7 @@ mod tests;
 
 pub use attached::AttachedDevices;
 pub use cd_drives::write_cd_drive;
-pub use disks::{disk_element, write_disk};
+pub use disks::{SATA_ALIAS_PREFIX, disk_element, write_disk};
 pub(crate) use domain::NAMESPACE;
 pub use encrypted::{SplitDomain, split};
 pub use gpus::passed_through;
@@ -231,7 +231,12 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
         if !taken.insert(disk.slot) {
             return Err(DefinitionError::SlotTaken(disk.slot));
         }
-        disks.push(volume(disk, (position == 0 && !guest.is_rescue).then_some(Boot { order: 1 }))?);
+        let element = volume(disk, (position == 0 && !guest.is_rescue).then_some(Boot { order: 1 }))?;
+        disks.push(if position == 0 && guest.emulated_devices {
+            element.on_sata(disk.slot)
+        } else {
+            element
+        });
     }
     disks.push(seed(&guest.seed)?);
     let mut nics = Vec::with_capacity(guest.nics.len());
@@ -245,7 +250,8 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
         .zip(&guest.cd_drives)
         .map(|(drive, image)| cd_drives::cd_drive(drive, image.as_deref(), guest.is_rescue));
     // Graphical installers need absolute positions: over VNC, the pointer of a PS/2 mouse drifts away from the user's.
-    let tablet = (!guest.cd_drives.is_empty()).then_some(Input { kind: "tablet", bus: "usb" });
+    let tablet = (guest.emulated_devices || !guest.cd_drives.is_empty())
+        .then_some(Input { kind: "tablet", bus: "usb" });
     let ps2 = ["mouse", "keyboard"].map(|kind| Input { kind, bus: "ps2" });
     let highest_slot = taken.last().copied().unwrap_or_default();
     let gpu_ports = || RootPort::for_gpus(highest_slot).take(guest.gpus.len());
@@ -314,7 +320,9 @@ fn interface(nic: &GuestNic) -> Result<Interface<'_>, DefinitionError> {
         kind: "ethernet",
         mac: MacAddress { address: writable("MAC address", &nic.mac)? },
         target: TapTarget { name: writable("tap", &nic.tap)? },
-        model: InterfaceModel { kind: "virtio" },
+        model: InterfaceModel { kind: if nic.is_emulated { "e1000e" } else { "virtio" } },
+        // No guest boots from the network, and a ROM that differs in size between two hosts would prevent a migration.
+        rom: nic.is_emulated.then_some(Enabled { enabled: "no" }),
         mtu: (nic.mtu > 0).then_some(Mtu { size: nic.mtu }),
         link: None,
         address: port.address_behind(),

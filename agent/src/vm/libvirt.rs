@@ -25,7 +25,7 @@ use handle::DomainHandle;
 use link::LibvirtLink;
 use std::collections::BTreeSet;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use supervisor::LinkSupervisor;
 use tokio::sync::watch;
@@ -73,6 +73,7 @@ pub struct Libvirt {
     supervisor: LinkSupervisor,
     permits: CallPermits,
     host_shutdown: Option<HostShutdown>,
+    log_dir: Option<PathBuf>,
 }
 
 impl Libvirt {
@@ -85,7 +86,13 @@ impl Libvirt {
         let supervisor =
             LinkSupervisor::start(uri).map_err(|error| HypervisorError::Unavailable(error.to_string()))?;
         supervisor.await_first_attempt();
-        Ok(Self { supervisor, permits: CallPermits::default(), host_shutdown: None })
+        Ok(Self { supervisor, permits: CallPermits::default(), host_shutdown: None, log_dir: None })
+    }
+
+    /// Enables removing volume keys from the guests' logs in libvirt's `log_dir`.
+    #[must_use]
+    pub fn with_log_dir(self, log_dir: PathBuf) -> Self {
+        Self { log_dir: Some(log_dir), ..self }
     }
 
     /// Enables distinguishing guests that the host's service shut down from those that shut themselves down.
@@ -214,18 +221,20 @@ impl Hypervisor for Libvirt {
     }
 
     fn start(&self, uuid: Uuid) -> Result<(), HypervisorError> {
-        let start = Instant::now();
-        let started = self.call(CallTimeout::Change, move |link| start::paused(link, uuid));
+        let (start, log_dir) = (Instant::now(), self.log_dir.clone());
+        let started =
+            self.call(CallTimeout::Change, move |link| start::paused(link, uuid, log_dir.as_deref()));
         let outcome = started.map_err(|failure| failure.for_domain("start", uuid));
         call_metrics::record("start", Some(uuid), start, &outcome);
         outcome
     }
 
     fn resume(&self, uuid: Uuid) -> Result<(), HypervisorError> {
-        self.call_domain("resume", uuid, Ok(()), |domain| {
+        let log_dir = self.log_dir.clone();
+        self.call_domain("resume", uuid, Ok(()), move |domain| {
             let paused = domain.get_state()?.0 == sys::VIR_DOMAIN_PAUSED;
             if paused {
-                start::complete(domain)?;
+                start::complete(domain, uuid, log_dir.as_deref())?;
             }
             unless(!paused, || domain.resume().map(drop)).or_else(|error| off_after_all(domain, error))
         })

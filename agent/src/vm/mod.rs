@@ -8,6 +8,7 @@ mod change_notifier;
 pub mod definition;
 pub mod firmware;
 pub mod guest_hardware;
+pub(crate) mod guest_log;
 mod host_shutdown;
 pub mod libvirt;
 pub mod migration;
@@ -243,6 +244,8 @@ pub struct Guest {
     pub gpus: Vec<GuestGpu>,
     /// The raw image in each SATA CD drive; `None` for an empty one. A guest with a drive also has a USB tablet.
     pub cd_drives: Vec<Option<PathBuf>>,
+    /// Whether the boot disk is on SATA. Such a guest also has a USB tablet.
+    pub emulated_devices: bool,
     /// Whether the guest boots only from its CD, with temporary UEFI variables.
     pub is_rescue: bool,
     /// The NoCloud seed, read-only.
@@ -261,7 +264,7 @@ pub enum Firmware {
     Uefi,
 }
 
-/// A virtio-blk disk.
+/// A disk: virtio-blk, unless it is the boot disk of a guest with emulated devices.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GuestDisk {
     /// The volume's uid.
@@ -293,7 +296,7 @@ impl GuestDisk {
     }
 }
 
-/// A virtio network interface. Its tap is created when the guest starts or the NIC is hot-plugged, and removed when the guest
+/// A network interface. Its tap is created when the guest starts or the NIC is hot-plugged, and removed when the guest
 /// stops.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GuestNic {
@@ -305,6 +308,8 @@ pub struct GuestNic {
     pub mtu: u32,
     /// As [`GuestDisk::slot`]; no disk has the same.
     pub slot: u32,
+    /// Whether it is an e1000e instead of a virtio device.
+    pub is_emulated: bool,
 }
 
 /// A PCI device of the host, bound to VFIO.

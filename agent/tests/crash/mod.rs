@@ -240,6 +240,7 @@ impl DesiredGuest {
         let hardware = Hardware {
             gpus: None,
             cd_drives: Vec::new(),
+            emulated_devices: false,
             machine: "pc-q35-7.2".into(),
             cpu_model: "qemu64".into(),
             cpu_features: Vec::new(),

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::hardware::HardwareProfile;
 use crate::{StringMap, Urn};
 
 /// Request body of `launch`. Exactly one of `image`, `bootVolume`, `snapshot` and `backup` is required.
@@ -26,6 +27,8 @@ pub struct Launch {
     pub sku: Option<String>,
     /// Zone; defaults to that of existing volumes, or else the region's first.
     pub zone: Option<String>,
+    /// Virtual devices; defaults to the profile of the image, or of the instance in the snapshot or backup. Needs cluster version 6.
+    pub hardware_profile: Option<HardwareProfile>,
     /// Size of a new boot volume in GB (GiB); defaults to the size that its image proposes, or else to that of its source.
     #[serde(rename = "sizeGB", skip_serializing_if = "Option::is_none")]
     pub size_gb: Option<u32>,

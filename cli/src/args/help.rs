@@ -28,6 +28,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "rescue",
             "unrescue",
             "reinitialize",
+            "set-hardware",
             "upgrade-hardware",
             "set-failover",
             "cd",

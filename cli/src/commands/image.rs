@@ -16,6 +16,7 @@ use std::time::Instant;
 
 use clap::{Subcommand, ValueEnum};
 use rempart_api::cd::{self, IMAGE_TYPE, ISO};
+use rempart_api::hardware::{HardwareProfile, IMAGE_PROFILE};
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
@@ -75,6 +76,9 @@ pub(crate) struct Upload {
     /// Tool that configures the guest at first boot (default: cloudinit-22, or none for an ISO file)
     #[arg(long)]
     initializer: Option<Initializer>,
+    /// Default hardware profile of its instances; compatible needs no virtio drivers
+    #[arg(long, value_name = "PROFILE", value_parser = argument::hardware_profile())]
+    hardware_profile: Option<HardwareProfile>,
     /// Login name for rempart ssh (default: guessed from the image's name)
     #[arg(long, value_name = "USER", value_parser = login::parse)]
     login_name: Option<String>,
@@ -128,6 +132,7 @@ impl Upload {
             arch: Arch::Amd64,
             boot: Boot::Bios,
             initializer: None,
+            hardware_profile: None,
             login_name: None,
             volume_sku: None,
             create_workspace: false,
@@ -264,6 +269,9 @@ async fn create_image(
     }
     if let Some(initializer) = &upload.initializer {
         body["spec"]["initializer"] = json!(word(initializer));
+    }
+    if let Some(profile) = upload.hardware_profile {
+        body["annotations"][IMAGE_PROFILE] = json!(profile);
     }
     if let Some(name) = &upload.login_name {
         body["annotations"][login::ANNOTATION] = json!(name);

@@ -12,6 +12,7 @@ use std::path::PathBuf;
 
 use rempart_api::cd::CD;
 use rempart_api::compute::PowerState;
+use rempart_api::hardware::HardwareProfile;
 use rempart_api::workflow::{
     ChangeAction, DataVolume, DataVolumes, Delete, Launch, NETWORK_OWNER_ANNOTATION, Plan, Workflow,
 };
@@ -59,6 +60,9 @@ pub(crate) struct Run {
     /// Zone (default: that of existing volumes, or the region's first)
     #[arg(long, value_parser = argument::zone)]
     zone: Option<String>,
+    /// Virtual devices; compatible needs no virtio drivers (default: as the source proposes, or virtio)
+    #[arg(long, value_name = "PROFILE", value_parser = argument::hardware_profile())]
+    hardware_profile: Option<HardwareProfile>,
     /// SSH public key to authorise: a file, or the name of a stored key; may be repeated
     #[arg(long = "ssh-key", value_name = "KEY")]
     ssh_keys: Vec<PathBuf>,
@@ -188,6 +192,7 @@ async fn request(session: &Session<'_>, run: &Run, instance: &Urn, files: GuestF
     launch.sku = name(Kind::InstanceSku, &run.sku)?;
     launch.volume_sku = name(Kind::StorageSku, &run.volume_sku)?;
     launch.zone = run.zone.clone();
+    launch.hardware_profile = run.hardware_profile;
     launch.size_gb = run.size_gb;
     launch.data_volumes = run.data_volumes.clone();
     launch.ssh_keys = files.ssh_keys;

@@ -2,6 +2,8 @@
 //!
 //! Each error states the valid form. The server checks that named resources exist, and enforces installation-specific limits.
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use rempart_api::hardware::HardwareProfile;
 use rempart_api::{check_name, check_zone};
 
 /// The largest volume, in GB: the contract's bound of `sizeGB`.
@@ -39,6 +41,12 @@ pub(crate) fn log_bytes(text: &str) -> Parsed<u32> {
 pub(crate) fn mib_per_second(text: &str) -> Parsed<u32> {
     let limit = integer_in_range(text, "MiB per second", 1, 1_000_000)?;
     u32::try_from(limit).map_err(|error| error.to_string())
+}
+
+/// Returns the parser of a hardware profile.
+pub(crate) fn hardware_profile() -> impl TypedValueParser<Value = HardwareProfile> {
+    let names = PossibleValuesParser::new(HardwareProfile::ALL.iter().map(|profile| profile.name()));
+    names.try_map(|name| HardwareProfile::named(&name).ok_or("unknown profile"))
 }
 
 /// Parses a bare name.

@@ -10,6 +10,7 @@ mod hardware;
 pub(crate) mod identity;
 mod offline;
 mod power;
+mod profile;
 mod report;
 mod rescue;
 mod rules;

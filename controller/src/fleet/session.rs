@@ -5,7 +5,7 @@ mod resume_wait;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rempart_api::fleet::{HostReport, Virtualization};
+use rempart_api::fleet::{HostReport, LastObject, Virtualization};
 use rempart_api::{Kind, Urn};
 use rempart_identity::Certificate;
 use rempart_model::{
@@ -363,6 +363,12 @@ async fn record_host(
     }
     if state.core().version < ClusterVersion::WITH_GPUS {
         report.gpus.clear();
+    }
+    if state.core().version < ClusterVersion::WITH_HARDWARE_PROFILES {
+        for last in report.leftovers.iter_mut().filter_map(|left| left.last_desired.as_mut()) {
+            let LastObject::Instance(instance) = &mut last.object else { continue };
+            instance.emulated_devices = false;
+        }
     }
     let host_seen = HostSeen {
         host: hello.host.clone(),

@@ -146,6 +146,7 @@ fn last_instance(instance: proto::Instance) -> Option<LastDesired> {
     let object = LastObject::Instance(LastInstance {
         boot: boot(hardware.firmware())?,
         disks: hardware.disks.iter().map(disk).collect::<Option<_>>()?,
+        emulated_devices: hardware.emulated_devices,
         machine: hardware.machine,
         cpu_model: hardware.cpu_model,
         cpu_features: hardware.cpu_features,
@@ -336,6 +337,7 @@ pub(super) fn instance(instance: DesiredInstance) -> proto::Instance {
                 })
                 .collect(),
             nics: instance.nics.iter().map(nic).collect(),
+            emulated_devices: instance.emulated_devices,
             cd_drives: instance
                 .cd_drives
                 .iter()

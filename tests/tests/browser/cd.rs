@@ -1,4 +1,5 @@
-//! A user uploads an ISO image, starts its installer, ejects and attaches the CD, and enters and leaves rescue mode.
+//! A user uploads an ISO image, starts its installer, ejects and attaches the CD, enters and leaves rescue mode,
+//! and changes the hardware profile.
 
 use rempart_api::{Kind, Urn};
 use rempart_tests::{Lab, built_iso, instance};
@@ -33,6 +34,7 @@ async fn an_uploaded_iso_boots_on_the_screen_and_can_be_ejected() {
     let is_absent = "return !document.querySelector('.launch').textContent.includes('installer')";
     browser.wait_until("only disk images", is_absent).await;
     browser.fill("Boot from", "Install from an ISO").await;
+    browser.fill("Hardware", "Compatible").await;
     browser.fill("Network", "No network").await;
     browser.sees("Set during the installation").await;
     browser.click("Create").await;
@@ -65,4 +67,12 @@ async fn an_uploaded_iso_boots_on_the_screen_and_can_be_ejected() {
     fixture.confirm("Leave rescue mode").await;
     browser.sees("alice turned off rescue mode for instance db").await;
     browser.sees("Eject CD").await;
+
+    browser.sees("Compatible (SATA, e1000e)").await;
+    browser.sees("/dev/disk/by-id/ata-").await;
+    browser.click("Change hardware").await;
+    browser.fill("Hardware", "Virtio").await;
+    fixture.confirm("Save").await;
+    browser.sees("/dev/disk/by-id/virtio-").await;
+    browser.sees("Virtio (fastest)").await;
 }

@@ -1,4 +1,5 @@
-//! Installs a confined guest from an ISO image, changes its CD on either side of a migration, and rescues it.
+//! Installs a confined guest from an ISO image on compatible hardware, changes its CD on either side of a migration, rescues it, and
+//! switches it to virtio.
 
 use std::path::Path;
 
@@ -11,7 +12,7 @@ pub(super) async fn check(servers: &StockServers, installer: &Path) {
     servers.run(&format!(
         "rempart image upload {} --name installer --boot bios
          for cd in first second; do echo $cd >label; xorrisofs -o cd.iso label; rempart image upload cd.iso --name $cd; done
-         rempart run web --image installer --size-gb 1 --ssh-key key.pub --timeout 900; rempart host uncordon server-2",
+         rempart run web --image installer --size-gb 1 --hardware-profile compatible --ssh-key key.pub --timeout 900; rempart host uncordon server-2",
         installer.display()
     ));
     servers.wait_for("rempart logs web | grep 'installer: waiting' || ! sleep 5").await;
@@ -37,7 +38,8 @@ pub(super) async fn check(servers: &StockServers, installer: &Path) {
     };
     servers.run("rempart rescue web --image installer --timeout 900");
     servers.wait_for(&wait_for_output("begins", "installer: waiting")).await;
-    servers.run("rempart unrescue web --timeout 900");
+    servers
+        .run("rempart set-hardware web --profile virtio --timeout 900; rempart unrescue web --timeout 900");
     servers.wait_for(&wait_for_output("ends", "tiny: address")).await;
-    servers.wait_for(&in_guest("true")).await;
+    servers.wait_for(&in_guest("[ -b /dev/vda2 ]")).await;
 }

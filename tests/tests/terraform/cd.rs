@@ -35,6 +35,7 @@ async fn cd_and_rescue_are_managed_only_by_a_configuration_that_names_them() {
         assert_cd(expected).await;
     }
 
+    rempart(&fixture, "set-hardware db-1 --profile compatible --timeout 120");
     rempart(&fixture, "cd attach db-1 debian-installer --timeout 120");
     cli.assert_empty_plan();
     let run_released = |line: &str| {

@@ -26,7 +26,7 @@ pub(super) fn upload_cd(lab: &Lab, home: &Path, name: &str) {
 }
 
 /// Launches `web` from the installer, confirms its question on the graphical console, and waits for the installed system.
-async fn install(lab: &Lab, home: &Path, firmware: &str, options: &str) {
+pub(super) async fn install(lab: &Lab, home: &Path, firmware: &str, options: &str) {
     let iso = built_iso("installer").expect("the installer");
     rempart(lab, home, &format!("image upload {} --name installer --boot {firmware}", iso.display()));
     rempart(
@@ -49,7 +49,7 @@ async fn install(lab: &Lab, home: &Path, firmware: &str, options: &str) {
     in_guest(lab, "until grep Tablet /proc/bus/input/devices; do sleep 1; done", "QEMU USB Tablet").await;
 }
 
-async fn in_guest(lab: &Lab, line: &str, expected: &str) {
+pub(super) async fn in_guest(lab: &Lab, line: &str, expected: &str) {
     Shell::open(lab, &booted(lab, "web", 1).await)
         .run(&volume_uid(lab, "web-boot").await, line, expected)
         .await;

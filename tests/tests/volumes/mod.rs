@@ -11,6 +11,7 @@ mod figures;
 mod import;
 mod instances;
 mod pools;
+mod profiles;
 mod quiesce;
 mod random_operations;
 mod rescue;
@@ -65,7 +66,7 @@ impl<'a> Shell<'a> {
         let serial = &volume.replace('-', "")[12..];
         // A hot-plugged disk takes a moment to appear.
         let find = format!(
-            "until d=/dev/$(grep -l {serial} /sys/block/vd*/serial | cut -d/ -f4); [ -b $d ]; do sleep 0.1; done"
+            "until d=/dev/$(grep -ls {serial} /sys/block/vd*/serial /sys/block/sd*/device/vpd_pg80 | cut -d/ -f4); [ -b $d ]; do sleep 0.1; done"
         );
         // The marker is typed as a sum, so that its echo is not mistaken for completion.
         writeln!(self.port, "{find}; {line}; echo done-$(({}+1))", number - 1).expect("it is typed");
@@ -289,7 +290,7 @@ async fn check_snapshots_are_consistent(lab: &mut Lab, uid: &str) {
     let [first, data] = [volume_uid(lab, "first").await, volume_uid(lab, "data").await];
     let serial = first.replace('-', "")[12..].to_owned();
     let count = format!(
-        "a=/dev/$(grep -l {serial} /sys/block/vd*/serial | cut -d/ -f4); i=0; while :; do i=$((i+1)); for x in $a $d; do \
+        "a=/dev/$(grep -ls {serial} /sys/block/vd*/serial /sys/block/sd*/device/vpd_pg80 | cut -d/ -f4); i=0; while :; do i=$((i+1)); for x in $a $d; do \
          printf '%07d' $i | dd of=$x bs=512 seek={COUNTER} conv=sync,fsync 2>/dev/null; done; done & \
          until dd if=$d bs=512 skip={COUNTER} count=1 2>/dev/null | grep -q 0000; do :; done; echo counts"
     );

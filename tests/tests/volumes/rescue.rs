@@ -24,7 +24,7 @@ const FILL: &str = "printf ',64M\n,64M\n,64M,S\n,64M\n' | sfdisk -q -X gpt /dev/
 const TRACES: &str = "udevadm settle; echo $(awk '{ print $7 }' /sys/block/vd[ab]/stat; ls /sys/block | grep -E 'md|dm'; cat /run/seed/user-data)";
 
 /// Runs `script` in the guest as soon as it accepts `key`.
-async fn ssh(fixture: &Fixture, key: &str, script: &str) -> String {
+pub(super) async fn ssh(fixture: &Fixture, key: &str, script: &str) -> String {
     let command =
         || tenant_command(&fixture.cluster, fixture.dir.path(), &format!("ssh web -w w -i {key} --"));
     until_some("a login", 3 * WAIT_TIMEOUT, || async {
@@ -37,7 +37,7 @@ async fn ssh(fixture: &Fixture, key: &str, script: &str) -> String {
     stdout_of(command().arg(format!("set -e; {script}"))).trim().to_owned()
 }
 
-async fn wait_for_field(fixture: &Fixture, urn: &Urn, field: &str) -> Value {
+pub(super) async fn wait_for_field(fixture: &Fixture, urn: &Urn, field: &str) -> Value {
     until_some(field, 2 * WAIT_TIMEOUT, || async {
         let status =
             fixture.operator.get(urn).await.map_err(|error| error.to_string())?.status.unwrap_or_default();

@@ -47,6 +47,7 @@ fn valid_message() -> wire::Desired {
             hardware: Some(wire::Hardware {
                 gpus: None,
                 cd_drives: Vec::new(),
+                emulated_devices: false,
                 machine: "pc-q35-7.2".into(),
                 cpu_model: "Nehalem".into(),
                 cpu_features: Vec::new(),

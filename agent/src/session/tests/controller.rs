@@ -214,6 +214,7 @@ pub(super) fn desired(generation: u64, on: bool) -> wire::Desired {
     let hardware = wire::Hardware {
         gpus: None,
         cd_drives: Vec::new(),
+        emulated_devices: false,
         machine: "pc-q35-7.2".into(),
         cpu_model: "Nehalem".into(),
         cpu_features: Vec::new(),

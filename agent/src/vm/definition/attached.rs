@@ -2,7 +2,7 @@
 //!
 //! For a running guest this is the live state: a disk stays listed until the guest completes its hot-unplug.
 
-use super::{cd_drives, pci};
+use super::{SATA_ALIAS_PREFIX, cd_drives, pci};
 use crate::desired::VolumeLimits;
 use crate::disk::source::volume_of_rbd_image;
 use crate::layout::volume_of_file;
@@ -25,6 +25,8 @@ pub struct AttachedDevices {
     pub limits: BTreeMap<Uuid, VolumeLimits>,
     /// The image in each CD drive, even if the guest has opened its tray. Drives cannot be hot-plugged.
     pub cd_drives: Vec<Option<PathBuf>>,
+    /// Whether the boot disk is on SATA and the NICs are e1000e.
+    pub emulated_devices: bool,
     /// Whether the guest boots a rescue system from its CD.
     pub is_rescue: bool,
     /// Taps of its network interfaces.
@@ -48,6 +50,7 @@ impl AttachedDevices {
             overlaid: BTreeSet::new(),
             limits: limited.map(|disk| (disk.volume, disk.limits)).collect(),
             cd_drives: guest.cd_drives.clone(),
+            emulated_devices: guest.emulated_devices,
             is_rescue: guest.is_rescue,
             taps: guest.nics.iter().map(|nic| nic.tap.clone()).collect(),
             links_down: BTreeSet::new(),
@@ -86,12 +89,13 @@ impl AttachedDevices {
         let (mut disks, mut overlaid, mut limits) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
         let (mut foreign_disks, mut cd_drives) = (BTreeSet::new(), Vec::new());
         let is_rescue = devices.disk.iter().any(|disk| disk.cd_serial() == Some(cd_drives::RESCUE_SERIAL));
+        let emulated_devices = devices.disk.iter().any(|disk| disk.sata_slot().is_some());
         for disk in devices.disk {
             if disk.cd_serial().is_some_and(|serial| serial.starts_with(cd_drives::SERIAL_PREFIX)) {
                 cd_drives.push(disk.source.and_then(|source| source.file).map(PathBuf::from));
                 continue;
             }
-            let Some(slot) = slot(disk.address) else { continue };
+            let Some(slot) = disk.sata_slot().or(slot(disk.address)) else { continue };
             let Some((volume, is_overlay)) = disk.source.and_then(Source::volume) else {
                 foreign_disks.insert(slot);
                 continue;
@@ -124,6 +128,7 @@ impl AttachedDevices {
             overlaid,
             limits,
             cd_drives,
+            emulated_devices,
             is_rescue,
             taps,
             links_down,
@@ -160,9 +165,20 @@ struct Disk {
     serial: Option<String>,
     #[serde(rename = "@device")]
     device: Option<String>,
+    alias: Option<Alias>,
+}
+
+#[derive(Deserialize)]
+struct Alias {
+    #[serde(rename = "@name")]
+    name: String,
 }
 
 impl Disk {
+    fn sata_slot(&self) -> Option<u32> {
+        self.alias.as_ref()?.name.strip_prefix(SATA_ALIAS_PREFIX)?.parse().ok()
+    }
+
     /// Returns the serial of a CD drive. That of a volume proves nothing, because an import can choose it.
     fn cd_serial(&self) -> Option<&str> {
         self.serial.as_deref().filter(|_| self.device.as_deref() == Some("cdrom"))

@@ -2,7 +2,7 @@
 
 use super::cd_drives::CdDrive;
 use super::disks::Disk;
-use super::domain::State;
+use super::domain::{Enabled, State};
 use super::gpus::HostDevice;
 use super::pci::PciAddress;
 use serde::Serialize;
@@ -69,6 +69,8 @@ pub(super) struct Interface<'a> {
     pub(super) mtu: Option<Mtu>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) link: Option<State>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) rom: Option<Enabled>,
     pub(super) address: PciAddress,
 }
 

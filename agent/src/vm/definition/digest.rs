@@ -29,6 +29,7 @@ impl Guest {
             nics,
             gpus,
             cd_drives,
+            emulated_devices,
             is_rescue,
             seed,
             run_dir,
@@ -52,7 +53,7 @@ impl Guest {
             };
             fields.number((*slot).into()).text(serial);
         }
-        for GuestNic { tap, mac, mtu, slot } in nics {
+        for GuestNic { tap, mac, mtu, slot, is_emulated: _ } in nics {
             fields.text(tap).text(mac).number((*mtu).into()).number((*slot).into());
         }
         // Guests without flags add nothing, so they keep the digest from before flags existed. The prefix cannot be mistaken for a
@@ -74,6 +75,9 @@ impl Guest {
         }
         for image in cd_drives {
             fields.text("CD drive").path(image.as_deref().unwrap_or(Path::new("")));
+        }
+        if *emulated_devices {
+            fields.text("emulated devices");
         }
         if *is_rescue {
             fields.text("rescue");

@@ -5,6 +5,7 @@ use super::pci::{PciAddress, RootPort};
 use super::{
     DISK_SERIAL_MAX_BYTES, DefinitionError, SEED_SERIAL, SLOTS, print, target_name, writable, writable_path,
 };
+use crate::desired::MAX_CD_DRIVES;
 use crate::disk::source::{DiskSource, RbdAccess, rbd_image_name};
 use crate::vm::GuestDisk;
 use serde::Serialize;
@@ -12,6 +13,9 @@ use std::net::IpAddr;
 use std::ops::Range;
 use std::path::Path;
 use uuid::Uuid;
+
+/// The id of a SATA disk in libvirt and QEMU is this prefix and its slot, which its address does not reveal.
+pub const SATA_ALIAS_PREFIX: &str = "ua-rempart-disk";
 
 #[derive(Debug, Serialize)]
 #[serde(rename = "disk")]
@@ -30,7 +34,39 @@ pub(super) struct Disk<'a> {
     boot: Option<Boot>,
     #[serde(rename = "iotune", skip_serializing_if = "Option::is_none")]
     limits: Option<IoTune>,
-    address: PciAddress,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    alias: Option<Alias>,
+    address: DiskAddress,
+}
+
+impl Disk<'_> {
+    /// Moves the disk at `slot` to the SATA controller. Its target name stays, because libvirt's calls identify disks by that name.
+    pub(super) fn on_sata(self, slot: u32) -> Self {
+        Self {
+            target: DiskTarget { bus: "sata", ..self.target },
+            alias: Some(Alias { name: format!("{SATA_ALIAS_PREFIX}{slot}") }),
+            address: DiskAddress::Sata { kind: "drive", port: MAX_CD_DRIVES },
+            ..self
+        }
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct Alias {
+    #[serde(rename = "@name")]
+    name: String,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+enum DiskAddress {
+    Pci(PciAddress),
+    Sata {
+        #[serde(rename = "@type")]
+        kind: &'static str,
+        #[serde(rename = "@unit")]
+        port: usize,
+    },
 }
 
 /// I/O limits of a disk; 0 means unlimited.
@@ -163,7 +199,8 @@ pub(super) fn volume(disk: &GuestDisk, boot: Option<Boot>) -> Result<Disk<'_>, D
         boot,
         limits: (!disk.limits.is_unlimited())
             .then_some(IoTune { bytes: disk.limits.bytes_per_second, operations: disk.limits.iops }),
-        address: port.address_behind(),
+        alias: None,
+        address: DiskAddress::Pci(port.address_behind()),
     })
 }
 
@@ -205,6 +242,7 @@ pub(super) fn seed(path: &Path) -> Result<Disk<'_>, DefinitionError> {
         serial: SEED_SERIAL,
         boot: None,
         limits: None,
-        address: RootPort::SEED.address_behind(),
+        alias: None,
+        address: DiskAddress::Pci(RootPort::SEED.address_behind()),
     })
 }

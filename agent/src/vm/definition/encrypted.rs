@@ -1,7 +1,8 @@
 //! Removes encrypted disks from a domain's XML, so that a guest can start without them and have them hot-plugged before it executes.
 //!
 //! libvirt logs QEMU's command line in the guest's log. It contains the disk keys, wrapped with a key that is stored in a nearby
-//! file, so anyone who takes the host's disk could open the volumes. Hot-plugged disks are not logged.
+//! file, so anyone who takes the host's disk could open the volumes. Hot-plugged disks are not logged. A SATA disk cannot be
+//! hot-plugged, so it stays, and its key is overwritten in the log.
 
 use super::SEED_SERIAL;
 
@@ -24,7 +25,7 @@ pub fn split(document: &str) -> SplitDomain {
         let end = rest[begin..].find("</disk>").map_or(rest.len(), |end| begin + end + "</disk>".len());
         let disk = &rest[begin..end];
         parted.document.push_str(&rest[..begin]);
-        if disk.contains("<encryption ") {
+        if disk.contains("<encryption ") && !disk.contains("bus='sata'") {
             parted.encrypted.push(disk.to_owned());
         } else {
             parted.document.push_str(disk);

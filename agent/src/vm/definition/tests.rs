@@ -110,6 +110,7 @@ pub(super) fn guest(firmware: Firmware) -> Guest {
         nics: vec![],
         gpus: Vec::new(),
         cd_drives: Vec::new(),
+        emulated_devices: false,
         is_rescue: false,
         seed: "/var/lib/rempart/seeds/a.img".into(),
         run_dir: "/run/rempart/guests/a".into(),

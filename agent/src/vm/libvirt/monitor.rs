@@ -6,6 +6,7 @@
 use super::failure::CallFailure;
 use super::listing;
 use crate::layout::volume_of_file;
+use crate::vm::definition::SATA_ALIAS_PREFIX;
 use serde_json::{Value, json};
 use uuid::Uuid;
 use virt::domain::Domain;
@@ -65,9 +66,11 @@ pub(super) fn top_layer(domain: &Domain, volume: Uuid) -> Result<Value, CallFail
     let missing = || CallFailure::refused(format!("QEMU has no disk for volume {volume}"));
     let slot = listing::slot_of(domain, volume)?;
     // libvirt numbers disks by their target names, which correspond to slots.
-    let device = format!("/machine/peripheral/virtio-disk{slot}/");
+    let (virtio, sata) =
+        (format!("/machine/peripheral/virtio-disk{slot}/"), format!("{SATA_ALIAS_PREFIX}{slot}"));
     let blocks = execute(domain, "query-block", &json!({}))?;
-    let of_slot = |block: &&Value| block["qdev"].as_str().is_some_and(|path| path.starts_with(&device));
+    let of_slot =
+        |block: &&Value| block["qdev"].as_str().is_some_and(|path| path.starts_with(&virtio) || path == sata);
     let block = blocks.as_array().into_iter().flatten().find(of_slot);
     block.and_then(|block| block.get("inserted")).cloned().ok_or_else(missing)
 }

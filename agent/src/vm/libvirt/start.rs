@@ -5,13 +5,15 @@ use super::handle::DomainHandle;
 use super::link::LibvirtLink;
 use super::listing;
 use crate::vm::definition::{self, AttachedDevices, SplitDomain};
+use crate::vm::guest_log;
+use std::path::Path;
 use uuid::Uuid;
 use virt::domain::Domain;
 use virt::error::ErrorNumber;
 use virt::sys;
 
 /// Launches a defined guest's QEMU, paused. Does nothing if it is already running.
-pub(super) fn paused(link: &LibvirtLink, uuid: Uuid) -> Result<(), CallFailure> {
+pub(super) fn paused(link: &LibvirtLink, uuid: Uuid, log_dir: Option<&Path>) -> Result<(), CallFailure> {
     let domain = match Domain::lookup_by_uuid(link.connect(), uuid) {
         Ok(domain) => DomainHandle::new(domain),
         Err(error) if error.code() == ErrorNumber::NoDomain => {
@@ -30,13 +32,18 @@ pub(super) fn paused(link: &LibvirtLink, uuid: Uuid) -> Result<(), CallFailure> 
         Domain::create_xml(link.connect(), &document, sys::VIR_DOMAIN_START_PAUSED)
             .map(|domain| drop(DomainHandle::new(domain)))
     };
+    let removed = remove_logged_keys(&document, uuid, log_dir);
     // Another caller may have started the guest first.
-    started.or_else(|error| if domain.is_active().unwrap_or(false) { Ok(()) } else { Err(error.into()) })
+    started
+        .or_else(|error| if domain.is_active().unwrap_or(false) { Ok(()) } else { Err(error.into()) })
+        .and(removed)
 }
 
 /// Hot-plugs the encrypted disks into a guest that has not executed yet.
-pub(super) fn complete(domain: &Domain) -> Result<(), CallFailure> {
-    let SplitDomain { encrypted, .. } = parted(domain)?;
+pub(super) fn complete(domain: &Domain, uuid: Uuid, log_dir: Option<&Path>) -> Result<(), CallFailure> {
+    let SplitDomain { document, encrypted } = parted(domain)?;
+    // The agent may have died during the launch.
+    remove_logged_keys(&document, uuid, log_dir)?;
     if encrypted.is_empty() {
         return Ok(());
     }
@@ -51,6 +58,17 @@ pub(super) fn complete(domain: &Domain) -> Result<(), CallFailure> {
     // Reset, so that the firmware finds the disks as if they had been there from the start.
     domain.reset()?;
     Ok(())
+}
+
+/// Cleans the log of a guest that was launched from `document`, if that has an encrypted disk.
+fn remove_logged_keys(document: &str, uuid: Uuid, log_dir: Option<&Path>) -> Result<(), CallFailure> {
+    let Some(log_dir) = log_dir.filter(|_| document.contains("<encryption ")) else { return Ok(()) };
+    guest_log::remove_keys(log_dir, uuid).map_err(|error| {
+        CallFailure::refused(format!(
+            "cannot remove the volume key from the log in {}: {error}",
+            log_dir.display()
+        ))
+    })
 }
 
 fn parted(domain: &Domain) -> Result<SplitDomain, CallFailure> {

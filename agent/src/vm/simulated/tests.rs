@@ -5,6 +5,7 @@ fn guest(uuid: Uuid) -> Guest {
     Guest {
         gpus: Vec::new(),
         cd_drives: Vec::new(),
+        emulated_devices: false,
         is_rescue: false,
         uuid,
         machine: "pc-q35-7.2".into(),

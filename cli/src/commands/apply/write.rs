@@ -1,6 +1,7 @@
 //! Writes one resource from a file as desired state.
 
 use rempart_api::failover::FAILOVER;
+use rempart_api::hardware::PROFILE;
 use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::workflow::{NETWORK_OWNER_ANNOTATION, OWNER_ANNOTATION};
 use rempart_api::{Kind, ResourceView, Urn, settings};
@@ -28,7 +29,8 @@ pub(super) async fn write(
 }
 
 /// Settings that only an explicit value changes, even in an edited copy of the resource, because they guard against losses.
-const SAFEGUARDS: [&str; 4] = [OWNER_ANNOTATION, NETWORK_OWNER_ANNOTATION, DELETION_PROTECTION, FAILOVER];
+const SAFEGUARDS: [&str; 5] =
+    [OWNER_ANNOTATION, NETWORK_OWNER_ANNOTATION, DELETION_PROTECTION, FAILOVER, PROFILE];
 
 /// Reads the resource that `wanted` replaces, and makes its body keep the settings that the file omits.
 pub(super) async fn prepare(session: &Session<'_>, wanted: &mut DesiredResource) -> Result<()> {

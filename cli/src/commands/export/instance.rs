@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use rempart_api::hardware::HardwareProfile;
 use rempart_api::portability::FIRMWARE;
 use rempart_api::{Kind, ResourceView, Timestamp, Urn};
 use serde_json::json;
@@ -129,6 +130,10 @@ impl Exporter<'_> {
             vcpus,
             memory_gb,
             uefi: boot != "BIOS",
+            emulated_devices: view
+                .extensions
+                .as_ref()
+                .is_some_and(|all| HardwareProfile::of(all).has_emulated_devices()),
             nvram: uefi_variables.as_ref().map(|file| self.directory.join(file)),
             disks: disks.collect(),
             nics: addresses.collect(),

@@ -15,6 +15,8 @@ pub(super) struct VirtualHardware<'a> {
     pub(super) vcpus: u32,
     pub(super) memory_gb: u32,
     pub(super) uefi: bool,
+    /// Whether the boot disk is on SATA and the NICs are e1000e.
+    pub(super) emulated_devices: bool,
     /// The file with its UEFI variable store.
     pub(super) nvram: Option<PathBuf>,
     /// Disk files in attachment order, each with its serial.
@@ -207,7 +209,10 @@ pub(super) fn domain(guest: &VirtualHardware<'_>) -> Result<String> {
             device: "disk",
             driver: Driver { name: "qemu", format: "qcow2", discard: "unmap" },
             source: File { path: writable(path)? },
-            target: Target { name: device(position), bus: "virtio" },
+            target: match position {
+                0 if guest.emulated_devices => Target { name: "sda".to_owned(), bus: "sata" },
+                _ => Target { name: device(position), bus: "virtio" },
+            },
             serial: serial.as_deref(),
             boot: Boot { order: position + 1 },
         })
@@ -216,7 +221,7 @@ pub(super) fn domain(guest: &VirtualHardware<'_>) -> Result<String> {
         kind: "network",
         mac: Mac { address },
         source: Network { name: "default" },
-        model: TypedElement { kind: "virtio" },
+        model: TypedElement { kind: if guest.emulated_devices { "e1000e" } else { "virtio" } },
     });
     let document = Domain {
         kind: "kvm",

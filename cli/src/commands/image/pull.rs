@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 
 use clap::ValueEnum;
 use rempart_api::cd::{IMAGE_TYPE, ISO};
+use rempart_api::hardware::{HardwareProfile, IMAGE_PROFILE};
 use rempart_api::image::{self, Distribution, DownloadState};
 use rempart_api::storage::ImageStatus;
 use rempart_api::{Kind, Phase, ResourceView, Urn};
@@ -54,6 +55,9 @@ pub(crate) struct Pull {
     /// Tool that configures the guest at first boot (default: cloudinit-22)
     #[arg(long)]
     initializer: Option<Initializer>,
+    /// Default hardware profile of its instances; compatible needs no virtio drivers
+    #[arg(long, value_name = "PROFILE", value_parser = argument::hardware_profile())]
+    hardware_profile: Option<HardwareProfile>,
     /// Name of the operating system, as the web console shows it
     #[arg(long, value_name = "TEXT")]
     os: Option<String>,
@@ -91,6 +95,7 @@ impl Pull {
             (spec, "boot", self.boot.as_ref().map(|boot| word(boot).to_uppercase())),
             (spec, "initializer", self.initializer.as_ref().map(word)),
             (&["annotations"], image::OS, self.os.clone()),
+            (&["annotations"], IMAGE_PROFILE, self.hardware_profile.map(|profile| profile.name().to_owned())),
             (&["annotations"], login::ANNOTATION, self.login_name.clone()),
             (&["annotations"], image::DISK_SIZE_GB, self.disk_size_gb.map(|size| size.to_string())),
         ] {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use rempart_api::hardware::{HardwareProfile, PROFILE};
 use rempart_api::portability::MAC_ADDRESS;
 use rempart_api::tenancy::Countable;
 use rempart_api::{Kind, ResourceView, Urn};
@@ -271,6 +272,11 @@ impl ImportPlan<'_> {
                 None => "its address".to_owned(),
             }),
             Kind::Instance => {
+                // The default profile needs no extension, which an older cluster would refuse.
+                if let Some(extensions) = body.get_mut("extensions").and_then(Value::as_object_mut) {
+                    extensions
+                        .retain(|key, value| key != PROFILE || value != HardwareProfile::default().name());
+                }
                 let instance = manifest.instance(from, urn.name());
                 losses.extend(identity::keep_instance_id(
                     (urn, body),

@@ -55,7 +55,7 @@ pub(super) struct ForeignDisk {
 /// Describes the loss of a disk's bus.
 pub(super) fn other_bus(bus: &str, disk: &str) -> String {
     format!(
-        "the {bus} bus of disk {disk}: it becomes a virtio disk, so install the virtio drivers first, or the guest does not boot"
+        "the {bus} bus of disk {disk}: it becomes a virtio disk, so install the virtio drivers first, or switch the instance to the hardware profile compatible"
     )
 }
 

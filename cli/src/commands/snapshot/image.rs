@@ -1,5 +1,6 @@
 //! `rempart snapshot image`: creates an image of a running guest, through a temporary volume copied from a snapshot.
 
+use rempart_api::hardware::{IMAGE_PROFILE, PROFILE};
 use rempart_api::portability::FIRMWARE;
 use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::workflow::original_image;
@@ -86,7 +87,10 @@ async fn image_body(
     };
     let mut body = match (origin, boot) {
         (Some(origin), _) => {
-            json!({ "spec": origin.spec, "annotations": { login::ANNOTATION: login::of_image(&origin) } })
+            let mut annotations = origin.annotations.clone().unwrap_or_default();
+            annotations.retain(|key, _| key == IMAGE_PROFILE);
+            annotations.insert(login::ANNOTATION.to_owned(), login::of_image(&origin));
+            json!({ "spec": origin.spec, "annotations": annotations })
         }
         (None, Some(_)) => json!({ "spec": { "cpuArchitecture": "amd64", "initializer": "cloudinit-22" } }),
         (None, None) => {
@@ -99,6 +103,17 @@ async fn image_body(
     };
     // The new image has the volume's content, and must not be downloaded from the URL of its origin.
     body["spec"].as_object_mut().and_then(|spec| spec.remove("source"));
+    if let Some(instance) =
+        view.status.as_ref().and_then(|status| referred(&status["attachedTo"], Kind::Instance, volume))
+    {
+        let instance = match session.find(&instance).await {
+            Err(failure) if failure.forbidden => None,
+            found => found?,
+        };
+        if let Some(profile) = instance.and_then(|view| view.extensions?.remove(PROFILE)) {
+            body["annotations"][IMAGE_PROFILE] = json!(profile);
+        }
+    }
     if let Some(boot) = boot {
         body["spec"]["boot"] = json!(boot.to_uppercase());
     }

@@ -24,6 +24,7 @@ impl LegacyRunner<'_> {
             ("--label", !launch.labels.is_empty()),
             ("--protect", launch.deletion_protection),
             ("--allow-web", launch.allow_web),
+            ("--hardware-profile", launch.hardware_profile.is_some()),
         ])?;
         if let Some(name) = launch.ssh_key_names.first() {
             return Err(missing_ssh_key(name));

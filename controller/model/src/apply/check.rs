@@ -7,6 +7,7 @@ use rempart_api::cd::CD;
 use rempart_api::compute::PowerState;
 use rempart_api::failover::{FAILOVER, FailoverPriority};
 use rempart_api::fleet_network::SMTP;
+use rempart_api::hardware::PROFILE;
 use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::sku::DEFAULT;
 use rempart_api::snapshot::COPIED_FROM;
@@ -88,14 +89,15 @@ impl Tx {
             ));
         }
         let has_smtp = self.check_smtp_value(put, &mut faults);
-        let has_cd =
-            urn.kind() == Kind::Instance && self.state.core.version >= ClusterVersion::WITH_CD_DRIVES;
+        let is_instance_at =
+            |version: ClusterVersion| urn.kind() == Kind::Instance && self.state.core.version >= version;
         let is_known = |key: &&String| {
             operators
                 || copies && starts.contains(&key.as_str())
                 || identity.contains(&key.as_str())
                 || *key == FAILOVER && has_failover
-                || *key == CD && has_cd
+                || *key == CD && is_instance_at(ClusterVersion::WITH_CD_DRIVES)
+                || *key == PROFILE && is_instance_at(ClusterVersion::WITH_HARDWARE_PROFILES)
                 || *key == SMTP && has_smtp
                 || *key == DELETION_PROTECTION && self.can_be_protected(urn.kind())
         };

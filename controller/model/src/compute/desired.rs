@@ -30,6 +30,8 @@ pub struct DesiredInstance {
     pub nics: Vec<DesiredNic>,
     /// The content of each CD drive; `None` for an empty one.
     pub cd_drives: Vec<Option<Arc<BlobSpec>>>,
+    /// Whether the boot disk and the NICs emulate physical devices.
+    pub emulated_devices: bool,
     /// In rescue mode, the SSH keys of the system on the CD.
     pub rescue_keys: Option<Vec<String>>,
     /// The cloud-init instance-id. When it changes, cloud-init repeats its first-boot setup.
@@ -109,6 +111,7 @@ impl State {
             nics: self.desired_nics(object, &hardware),
             hardware,
             cd_drives: Vec::from_iter(has_drive.then(|| instance.loaded_cd().cloned())),
+            emulated_devices: object.profile().has_emulated_devices(),
             rescue_keys: instance.rescue.as_ref().map(|rescue| rescue.system.ssh_keys.clone()),
             instance_id: instance.instance_id(object.uid),
             uefi_variables: instance.initial_uefi_variables().unwrap_or_default().to_owned(),

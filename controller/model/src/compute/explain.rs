@@ -103,7 +103,7 @@ pub(crate) fn explain_instance(
             "TakesEffectAtNextStart",
             message!(
                 "instance.restart-required",
-                "The volumes, network interfaces, CD drive, rescue mode or instance-id changed while the guest was running. The change takes effect at the \
+                "The devices, rescue mode or instance-id changed while the guest was running. The change takes effect at the \
              next start: restart the instance, or stop and start it, when convenient."
             ),
         ),

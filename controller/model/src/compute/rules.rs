@@ -96,9 +96,10 @@ impl SpecRules for InstanceSpec {
         tx.check_routed_addresses(&object)?;
         tx.check_serials(&object)?;
         let changes_cd = tx.admit_cd(&mut object)?;
+        let changes_profile = tx.admit_profile(&mut object)?;
         match put.old {
             None => tx.place_new(object, put.host),
-            Some(old) => tx.admit_changed_instance(object, self, old, changes_cd),
+            Some(old) => tx.admit_changed_instance(object, self, old, changes_cd || changes_profile),
         }
     }
 

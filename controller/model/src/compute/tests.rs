@@ -4,5 +4,6 @@ mod identity;
 mod instance;
 mod lifecycle;
 mod power;
+mod profile;
 mod reports;
 mod rescue;

@@ -17,14 +17,14 @@ impl Tx {
         mut object: Object,
         new: &InstanceSpec,
         old: &InstanceSpec,
-        changes_cd: bool,
+        changes_devices: bool,
     ) -> Result<Arc<Object>, Refusal> {
         self.check_boot_volume_stays(&object)?;
         self.admit_changed_devices(&mut object, new, old)?;
         let joins = matches!(object.status.state, Phase::Pending | Phase::Creating);
         // Retry a failure under a new generation, so that there is a report to wait for.
         let failed = matches!(&object.detail, Detail::Instance(instance) if instance.work.observed().failure.is_some());
-        if changes_work(new, old) || changes_cd || failed {
+        if changes_work(new, old) || changes_devices || failed {
             // Changed devices get new slots; the others keep theirs.
             if let Some(host) = object.placement().map(|placement| placement.host.clone()) {
                 self.check_space(&object, &host)?;

@@ -34,10 +34,12 @@ pub enum AgentFeature {
     ChangeTracking,
     /// ISO images in the CD drives of guests.
     CdDrives,
+    /// SATA boot disks and e1000e NICs.
+    HardwareProfiles,
 }
 
 impl AgentFeature {
-    const ALL: [AgentFeature; 11] = [
+    const ALL: [AgentFeature; 12] = [
         Self::CustomRoutes,
         Self::LoadBalancers,
         Self::ModelEndpoints,
@@ -49,6 +51,7 @@ impl AgentFeature {
         Self::AcmeChallenges,
         Self::ChangeTracking,
         Self::CdDrives,
+        Self::HardwareProfiles,
     ];
 
     /// Returns the first release whose agents have the feature.
@@ -61,9 +64,11 @@ impl AgentFeature {
             | Self::NetworkPolicy
             | Self::NetworkSurvey
             | Self::Preflight => Release::new(0, 4),
-            Self::BalancerRoutes | Self::AcmeChallenges | Self::ChangeTracking | Self::CdDrives => {
-                Release::new(0, 5)
-            }
+            Self::BalancerRoutes
+            | Self::AcmeChallenges
+            | Self::ChangeTracking
+            | Self::CdDrives
+            | Self::HardwareProfiles => Release::new(0, 5),
         }
     }
 
@@ -85,6 +90,7 @@ impl AgentFeature {
             Self::AcmeChallenges => message!("agent.feature-shared-acme", "the shared ACME account"),
             Self::ChangeTracking => message!("agent.feature-change-tracking", "change tracking"),
             Self::CdDrives => message!("agent.feature-cd-drives", "CD drives"),
+            Self::HardwareProfiles => message!("agent.feature-hardware-profiles", "hardware profiles"),
         }
     }
 
@@ -96,7 +102,8 @@ impl AgentFeature {
             | Self::ModelEndpoints
             | Self::Gpus
             | Self::BalancerRoutes
-            | Self::CdDrives => true,
+            | Self::CdDrives
+            | Self::HardwareProfiles => true,
             // The policy is on in every new installation, and a guest works without it.
             Self::NetworkPolicy
             | Self::NetworkSurvey

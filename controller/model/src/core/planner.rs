@@ -9,6 +9,7 @@ mod parts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use rempart_api::hardware::{HardwareProfile, PROFILE};
 use rempart_api::workflow::{Change, ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION};
 use rempart_api::{ErrorCode, Timestamp, Urn};
 use serde_json::Value;
@@ -227,7 +228,12 @@ impl<'a> Planner<'a> {
         let installer = put.annotations.get(ORIGINAL_IMAGE_ANNOTATION);
         let has_other_image =
             installer.is_some() && installer != existing.annotations.get(ORIGINAL_IMAGE_ANNOTATION);
+        let has_other_profile = put
+            .extensions
+            .get(PROFILE)
+            .is_some_and(|name| name != HardwareProfile::of(&existing.extensions).name());
         let metadata = source
+            .or(has_other_profile.then_some("hardwareProfile"))
             .or(has_other_image.then_some("image"))
             .or(lacks_label.then_some("labels"))
             .map(str::to_owned);

@@ -229,6 +229,8 @@ impl ClusterVersion {
     pub const WITH_CD_DRIVES: ClusterVersion = ClusterVersion(6);
     /// The first version with a rescue mode for instances.
     pub const WITH_RESCUE_MODE: ClusterVersion = ClusterVersion(6);
+    /// The first version in which an instance can have a hardware profile.
+    pub const WITH_HARDWARE_PROFILES: ClusterVersion = ClusterVersion(6);
 
     /// Returns the next version.
     #[must_use]

@@ -25,6 +25,17 @@ pub struct FeatureGap {
     pub instances: usize,
 }
 
+/// Returns the features for those devices of an instance that it did not have `before`.
+fn device_features(instance: &Object, before: Option<&Object>) -> impl Iterator<Item = AgentFeature> {
+    let has_cd = instance.loaded_cd().is_some() && instance.loaded_cd() != before.and_then(Object::loaded_cd);
+    let has_profile =
+        instance.profile().has_emulated_devices() && Some(instance.profile()) != before.map(Object::profile);
+    has_cd
+        .then_some(AgentFeature::CdDrives)
+        .into_iter()
+        .chain(has_profile.then_some(AgentFeature::HardwareProfiles))
+}
+
 impl State {
     /// Returns whether some agent is outdated, and every controller takes that into account.
     pub(crate) fn gates_agents(&self) -> bool {
@@ -43,7 +54,7 @@ impl State {
         let is_endpoint = instance.manager().is_some_and(|manager| manager.kind() == Kind::ModelEndpoint);
         features.extend(is_endpoint.then_some(AgentFeature::ModelEndpoints));
         features.extend(instance.gpus().map(|_| AgentFeature::Gpus));
-        features.extend(instance.loaded_cd().map(|_| AgentFeature::CdDrives));
+        features.extend(device_features(instance, None));
         features
     }
 
@@ -96,13 +107,10 @@ impl State {
         };
         // One instance stands for each host.
         let mut affected: BTreeMap<AgentFeature, BTreeMap<&str, &Urn>> = BTreeMap::new();
-        let has_new_cd = |instance: &&Object| {
-            instance.loaded_cd().is_some()
-                && instance.loaded_cd() != before.get(&instance.urn).and_then(|old| old.loaded_cd())
-        };
-        for instance in written.into_iter().filter(has_new_cd) {
-            if let Some(on) = instance.placement().filter(|on| self.lacks(&on.host, AgentFeature::CdDrives)) {
-                affected.entry(AgentFeature::CdDrives).or_default().entry(&on.host).or_insert(&instance.urn);
+        for (instance, on) in written.into_iter().filter_map(|object| Some((object, object.placement()?))) {
+            let added = device_features(instance, before.get(&instance.urn).map(|old| &**old));
+            for feature in added.filter(|feature| self.lacks(&on.host, *feature)) {
+                affected.entry(feature).or_default().entry(&on.host).or_insert(&instance.urn);
             }
         }
         for network in &networks {

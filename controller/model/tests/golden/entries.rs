@@ -657,6 +657,7 @@ pub(crate) fn report_with_last_desired() -> HostReport {
         pool: None,
     };
     let instance = LastInstance {
+        emulated_devices: false,
         gpus: None,
         machine: "pc-q35-7.2".into(),
         cpu_model: "Westmere".into(),

@@ -477,7 +477,8 @@ fn imported(objects: &[Object]) -> [Object; 4] {
             Detail::Nic(nic) => nic.mac_requested = true,
             Detail::Snapshot(snapshot) => {
                 let reinitialized = std::num::NonZeroU16::new(2);
-                snapshot.guest = Some(rempart_model::SnapshotGuest { instance: uuid(2), reinitialized });
+                snapshot.guest =
+                    Some(rempart_model::SnapshotGuest { instance: uuid(2), reinitialized, profile: None });
             }
             _ => unreachable!(),
         }

@@ -11,6 +11,7 @@ export const images = {
   imageFileHint: "qcow2, raw or ISO format",
   imageType: "Type",
   imageTypes: { disk: "Disk", iso: "ISO" },
+  defaultHardware: "Default (virtio)",
   isoHint: "Instances use it as a CD. If the installer does not support UEFI, use rempart image upload --boot bios.",
   deleteImageHint: "Instances created from this image are not affected.",
   pullImage: "Add a distribution",

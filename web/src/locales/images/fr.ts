@@ -14,6 +14,7 @@ export const images: typeof en = {
   imageFileHint: "Format qcow2, raw ou ISO",
   imageType: "Type",
   imageTypes: { disk: "Disque", iso: "ISO" },
+  defaultHardware: "Par défaut (virtio)",
   isoHint:
     "L’image sert de CD aux instances. Si l’installateur ne prend pas en charge l’UEFI, utilisez rempart image upload --boot bios.",
   deleteImageHint: "Les instances créées à partir de cette image sont conservées.",

@@ -25,6 +25,11 @@ export const tenant = {
   changeCd: "Change CD",
   ejectCd: "Eject CD",
   ejectCdHint: (image: string) => `The CD ${image} will be ejected, even if the guest is still using it.`,
+  hardwareFromSource: "Same as source",
+  changeHardware: "Change hardware",
+  sameHardware: "The instance already has this hardware profile.",
+  hardwareDriversHint: "The guest does not boot without drivers for the new devices. You can always switch back.",
+  hardwareRunningHint: "The instance is running. The change takes effect at its next start.",
   rescue: "Rescue",
   rescueTitle: (name: string) => `Boot ${name} in rescue mode?`,
   rescueHint:

@@ -31,6 +31,12 @@ export const tenant: typeof en = {
   changeCd: "Changer de CD",
   ejectCd: "Éjecter le CD",
   ejectCdHint: (image) => `Le CD ${image} sera éjecté, même si le système l’utilise encore.`,
+  hardwareFromSource: "Selon la source",
+  changeHardware: "Changer de matériel",
+  sameHardware: "L’instance utilise déjà ce profil matériel.",
+  hardwareDriversHint:
+    "Le système ne démarre pas sans les pilotes des nouveaux périphériques. Vous pouvez toujours revenir au profil précédent.",
+  hardwareRunningHint: "L’instance est démarrée. La modification prendra effet à son prochain démarrage.",
   rescue: "Mode de secours",
   rescueTitle: (name) => `Démarrer ${name} en mode de secours ?`,
   rescueHint:

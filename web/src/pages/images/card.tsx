@@ -11,6 +11,9 @@ export const osOf = ({ annotations }: Described) => annotations?.[OS];
 
 export const ISO_ANNOTATIONS = { [TYPE]: "iso" };
 
+/** Returns the annotations with which an image proposes a hardware profile, or none for an empty text. */
+export const hardwareAnnotations = (profile: string) => (profile ? { "rempart.image.hardware-profile": profile } : {});
+
 export const isIso = (image: Described | undefined) => image?.annotations?.[TYPE]?.toLowerCase() === "iso";
 
 /** Returns the default size of a boot volume that the image proposes; 0 if it proposes none. */

@@ -8,11 +8,12 @@ import { asName, collection } from "../../api/path";
 import type { Body, Distribution, DistributionList, Image } from "../../api/resource";
 import { ChangeButton } from "../../components/action-buttons";
 import { ErrorNotice } from "../../components/button";
-import { cliIn, terraform } from "../../components/commands";
+import { cliIn, flag, terraform } from "../../components/commands";
 import { DialogButton, errorMessage } from "../../components/dialog";
 import { NameField, Select, TextField, type Binding } from "../../components/field";
 import { t } from "../../locales/images";
-import { ISO_ANNOTATIONS, ImageCard, osOf } from "./card";
+import { HardwareProfileField } from "../hardware-profile";
+import { ISO_ANNOTATIONS, ImageCard, hardwareAnnotations, osOf } from "./card";
 
 const FORMATS = ["qcow2", "raw", ["iso", "ISO"]] as const;
 const INTERVALS = ["never", "daily", "weekly", "monthly"] as const;
@@ -37,6 +38,7 @@ export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }
   const [url, setUrl] = useState("");
   const [checksum, setChecksum] = useState("");
   const [chosenFormat, setFormat] = useState<string>();
+  const [hardwareProfile, setHardwareProfile] = useState("");
   const [user, setUser] = useState("");
   const [interval, chooseInterval] = useState("weekly");
   const load = () => {
@@ -54,13 +56,17 @@ export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }
   const refresh = canRefresh ? refreshOf(interval) : undefined;
   const spec = chosen?.spec ?? { cpuArchitecture: "amd64", initializer: isIso ? "none" : "cloudinit-22" };
   const body: Body = {
-    annotations: chosen?.annotations ?? (isIso ? ISO_ANNOTATIONS : { "rempart.login-name": user.trim() }),
+    annotations: chosen?.annotations ?? {
+      ...(isIso ? ISO_ANNOTATIONS : { "rempart.login-name": user.trim() }),
+      ...hardwareAnnotations(hardwareProfile),
+    },
     spec: { ...spec, blockStorageRef: undefined, source: { ...source, refresh } },
   };
   const images = collection("images", { tenant });
   const ref = `${images}/${name || "debian"}`;
   const flags = isIso ? ["--iso"] : [`--format=${format}`, `--login-name=${user}`];
-  const origin = chosen ? [chosen.name] : [source.url, `--checksum=${source.checksum}`, ...flags];
+  const hardwareFlag = flag("--hardware-profile", hardwareProfile);
+  const origin = chosen ? [chosen.name] : [source.url, `--checksum=${source.checksum}`, ...flags, hardwareFlag];
   return (
     <DialogButton
       label={t.pullImage}
@@ -95,6 +101,7 @@ export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }
           <TextField label={t.imageUrl} hint={t.imageUrlHint} placeholder="https://" required value={url} onValue={setUrl} />
           <TextField label={t.checksum} hint={t.checksumHint} required value={checksum} onValue={setChecksum} />
           <Select label={t.format} options={FORMATS} value={format} onValue={setFormat} />
+          <HardwareProfileField empty={t.defaultHardware} value={hardwareProfile} onValue={setHardwareProfile} />
           {!isIso && (
             <TextField
               label={t.loginName}

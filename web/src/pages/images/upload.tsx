@@ -8,11 +8,12 @@ import { useLoaded } from "../../api/poll";
 import type { Body, Workspace, ResourceWrite } from "../../api/resource";
 import { defaultOf, listSkus } from "../../api/skus";
 import { DialogButton } from "../../components/dialog";
-import { cliIn, command, createSnippets, terraform, type Snippets } from "../../components/commands";
+import { cliIn, command, createSnippets, flag, terraform, type Snippets } from "../../components/commands";
 import { Select, NameField } from "../../components/field";
 import { DEFAULT_WORKSPACE } from "../../components/frame";
 import { t } from "../../locales/images";
-import { ISO_ANNOTATIONS } from "./card";
+import { HardwareProfileField } from "../hardware-profile";
+import { ISO_ANNOTATIONS, hardwareAnnotations } from "./card";
 
 const FORMATS: Record<string, string> = { raw: "raw", img: "raw", qcow2: "qcow2" };
 const QCOW = "QFI\xfb";
@@ -74,10 +75,11 @@ async function planUpload(tenant: string, file: File | undefined): Promise<Uploa
 interface ImageOptions {
   cpuArchitecture: string;
   isIso: boolean;
+  hardwareProfile: string;
 }
 
-const imageFrom = (source: object, { cpuArchitecture, isIso }: ImageOptions): Body => ({
-  ...(isIso && { annotations: ISO_ANNOTATIONS }),
+const imageFrom = (source: object, { cpuArchitecture, isIso, hardwareProfile }: ImageOptions): Body => ({
+  ...((isIso || hardwareProfile) && { annotations: { ...(isIso && ISO_ANNOTATIONS), ...hardwareAnnotations(hardwareProfile) } }),
   spec: { ...source, cpuArchitecture, initializer: isIso ? "none" : "cloudinit-22" },
 });
 
@@ -118,6 +120,7 @@ export function Upload({ tenant }: { tenant: string }) {
   const [name, setName] = useState("");
   const [file, setFile] = useState<File>();
   const [architecture, setArchitecture] = useState("amd64");
+  const [hardwareProfile, setHardwareProfile] = useState("");
   const [chosenType, setType] = useState<string>();
   const [progress, setProgress] = useState<number>();
   const [plan, setPlan] = useState<UploadPlan>();
@@ -133,9 +136,10 @@ export function Upload({ tenant }: { tenant: string }) {
   const detected = useLoaded(() => file && inspect(file), [file]);
   const type = chosenType ?? (detected?.isIso ? "iso" : "disk");
   const isIso = type === "iso";
-  const options = { cpuArchitecture: architecture, isIso };
+  const options = { cpuArchitecture: architecture, isIso, hardwareProfile };
   const [shownName, sourceFile] = [name || "debian", file?.name ?? "debian.qcow2"];
-  const flags = ["--name", shownName, "--arch", architecture, !isIso && detected?.isIso && "--format=raw"];
+  const hardwareFlag = flag("--hardware-profile", hardwareProfile);
+  const flags = ["--name", shownName, "--arch", architecture, !isIso && detected?.isIso && "--format=raw", hardwareFlag];
   const disabledReason = !file ? t.noFile : file.size > MAX_BYTES ? t.fileTooLarge : undefined;
   return (
     <DialogButton
@@ -167,6 +171,7 @@ export function Upload({ tenant }: { tenant: string }) {
         />
       )}
       <Select label={t.architecture} value={architecture} onValue={setArchitecture} options={["amd64", "arm64"]} />
+      <HardwareProfileField empty={t.defaultHardware} value={hardwareProfile} onValue={setHardwareProfile} />
       {progress !== undefined && <progress value={progress} max={1} aria-label={t.uploadImage} />}
     </DialogButton>
   );

@@ -15,6 +15,7 @@ import { ResourcePicker } from "../../components/resource-picker";
 import { navigate, type Params } from "../../components/router";
 import { Section } from "../../components/section";
 import { t } from "../../locales/tenant";
+import { HardwareProfileField } from "../hardware-profile";
 import { isIso } from "../images/card";
 import { Cost, priceOf, sum } from "../price";
 import { QuotaNote, exceededQuota } from "../quota";
@@ -62,6 +63,7 @@ function sourceDefaults(source: BootSource, { images, storageSkus }: Catalogue) 
   return {
     source,
     sourceName: image ? imageName(image, images) : "",
+    hardwareProfile: "",
     volumeSku: usesImage(source) ? (defaultOf(storageSkus)?.metadata.name ?? "") : "",
     sizeGB: image ? String(defaultGigabytes(image)) : "",
   };
@@ -164,6 +166,8 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
       : (draft.syntaxError ??
         privateKeyError(fields.keys.pasted) ??
         (exceeded ? t.errors.quotaExceeded(exceeded) : loginProblem));
+  // An installer without virtio drivers finds no disk, so this field is not among the advanced options for an ISO image.
+  const hardwareField = <HardwareProfileField empty={t.hardwareFromSource} {...bind("hardwareProfile")} />;
   return (
     <form class="launch" onSubmit={submit}>
       <div class="choose" inert={Boolean(progress)}>
@@ -190,6 +194,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
                 onValue={(source) => set(sourceDefaults(source as BootSource, catalogue))}
                 options={Object.entries({ ...t.bootSources, iso: t.installFromIso })}
               />
+              {source === "iso" && hardwareField}
               {!usesImage(source) && (
                 <ResourcePicker
                   key={source}
@@ -257,6 +262,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
               <Select label={t.securityGroup} options={catalogue.groups} {...bind("group")} />
             </div>
             {network && <GroupPreview key={fields.group} scope={scope} name={fields.group} />}
+            {source !== "iso" && <div class="columns">{hardwareField}</div>}
             <TextArea label={t.userData} rows={5} placeholder="#cloud-config" hint={t.userDataHint} {...bind("userData")} />
           </details>
         </DraftViews>

@@ -30,6 +30,7 @@ import { InstanceBackups } from "./backups";
 import { Copyable, HowToConnect } from "./connect";
 import { Delete } from "./delete";
 import { Facts } from "./facts";
+import { hardwareProfileOf } from "./hardware";
 import { launchNotes } from "./launch";
 import { loginName } from "./login";
 import { MaintenanceEvents } from "./maintenance";
@@ -76,6 +77,7 @@ export function InstanceDetail({ params }: { params: Params }) {
   }
   const on = view.status?.powerState === "on";
   const manager = managerOf(view);
+  const sataVolume = hardwareProfileOf(view) === "compatible" ? volumeRefs[0] : undefined;
   const notes = launchNotes.get(ref);
   const groupsOf = (nic: Nic) => {
     const groups = groupRefsOf(view, nic, scope).map((item) => items.get(item) as unknown as SecurityGroup | undefined);
@@ -160,7 +162,10 @@ export function InstanceDetail({ params }: { params: Params }) {
               cell: (item) => <a href={`/t/${tenant}/w/${workspace}/volumes?search=${nameOf(item)}`}>{nameOf(item)}</a>,
             },
             { title: t.size, cell: (item) => sizeOf(items.get(item) as unknown as Volume | undefined) },
-            { title: t.devicePath, cell: (item) => <DiskPath view={items.get(item) as unknown as Volume | undefined} /> },
+            {
+              title: t.devicePath,
+              cell: (item) => <DiskPath view={items.get(item) as unknown as Volume | undefined} isSata={item === sataVolume} />,
+            },
             {
               title: "",
               cell: (item) => (item === volumeRefs[0] ? t.bootVolume : !manager && <Detach view={view} volume={item} />),
@@ -195,7 +200,7 @@ export function InstanceDetail({ params }: { params: Params }) {
 /** Returns the size of a volume, which is the requested one until its disk exists. */
 const sizeOf = (view: Volume | undefined) => view && gigabytes(view.status?.sizeGB || view.spec.sizeGB);
 
-function DiskPath({ view }: { view: Volume | undefined }) {
+function DiskPath({ view, isSata }: { view: Volume | undefined; isSata: boolean }) {
   const serial = view?.status?.serial;
-  return serial ? <Copyable text={`/dev/disk/by-id/virtio-${serial}`} /> : null;
+  return serial ? <Copyable text={`/dev/disk/by-id/${isSata ? "ata-QEMU_HARDDISK_" : "virtio-"}${serial}`} /> : null;
 }

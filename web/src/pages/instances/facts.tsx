@@ -11,6 +11,7 @@ import { ProtectionButton } from "../protection";
 import { CdButtons, cdOf } from "./cd";
 import { Copyable } from "./connect";
 import { GroupsOf } from "./groups";
+import { ChangeHardware, hardwareProfileOf } from "./hardware";
 import { Labels } from "./labels";
 import { Resize } from "./resize";
 import { describeSize } from "./sizes";
@@ -48,6 +49,9 @@ export function Facts({ view, nics, publicAddresses, size, boot }: FactsProps) {
       )}
       <Fact term={t.size}>
         {size ? describeSize(size.spec) : nameOf(spec.skuRef.resource)} {!isManaged && <Resize view={view} size={size} />}
+      </Fact>
+      <Fact term={t.hardware}>
+        {t.hardwareProfiles[hardwareProfileOf(view)]} {!isManaged && <ChangeHardware view={view} />}
       </Fact>
       <Fact term={t.zone}>{spec.zone}</Fact>
       <Fact term={t.image}>{nameOf(image ?? "")}</Fact>

@@ -22,6 +22,7 @@ export interface LaunchFields {
   sizeGB: string;
   volumeSku: string;
   zone: string;
+  hardwareProfile: string;
   /** The network, or empty for an instance without a NIC. */
   network: string;
   group: string;
@@ -35,6 +36,7 @@ export interface LaunchFields {
 export function toLaunch(fields: LaunchFields, createWorkspace: boolean): Launch {
   const { source, sourceName, sku, sizeGB, volumeSku, zone, network, group, publicIp, keys, userData, isProtected } = fields;
   const allowWeb = fields.allowWeb && Boolean(network);
+  const hardwareProfile = fields.hardwareProfile as Launch["hardwareProfile"] | "";
   const createsVolume = source !== "bootVolume";
   const nic = {
     ...(network !== DEFAULT_NETWORK && { name: network }),
@@ -45,6 +47,7 @@ export function toLaunch(fields: LaunchFields, createWorkspace: boolean): Launch
     [source === "iso" ? "image" : source]: sourceName,
     ...(sku && { sku }),
     ...(zone && { zone }),
+    ...(hardwareProfile && { hardwareProfile }),
     ...(createsVolume && sizeGB && { sizeGB: Number(sizeGB) }),
     ...(createsVolume && volumeSku && { volumeSku }),
     network: network ? nic : { none: true },
@@ -67,6 +70,7 @@ export function toFields(launch: Launch): LaunchFields {
     sizeGB: asText(launch.sizeGB),
     volumeSku: asText(launch.volumeSku),
     zone: asText(launch.zone),
+    hardwareProfile: asText(launch.hardwareProfile),
     network: network?.none === true ? "" : asText(network?.name) || DEFAULT_NETWORK,
     group: asText(asList(network?.securityGroups)[0]) || DEFAULT_NETWORK,
     publicIp: network?.publicIp === true,
@@ -97,6 +101,7 @@ export const launchCommand = (name: string, launch: Launch, scope: Scope) =>
     ...BOOT_SOURCES.map((source) => flag(SOURCES[source], source === "image" ? imageArgument(launch.image) : launch[source])),
     flag("--sku", launch.sku),
     flag("--zone", launch.zone),
+    flag("--hardware-profile", launch.hardwareProfile),
     flag("--size-gb", launch.sizeGB),
     flag("--volume-sku", launch.volumeSku),
     ...networkFlags(launch.network),

@@ -67,7 +67,13 @@ fn devices_of(elements: &str) -> AttachedDevices {
 
 #[test]
 fn hot_plugged_nic_has_its_link_down_and_the_address_of_its_next_start() {
-    let nic = GuestNic { tap: "nic1".into(), mac: "02:00:00:00:00:01".into(), mtu: 1450, slot: 3 };
+    let nic = GuestNic {
+        tap: "nic1".into(),
+        mac: "02:00:00:00:00:01".into(),
+        mtu: 1450,
+        slot: 3,
+        is_emulated: false,
+    };
     let element = write_nic(&nic).unwrap();
     let mut expected = AttachedDevices::default();
     expected.add_nic(&nic);

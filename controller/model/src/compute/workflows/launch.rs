@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use rempart_api::backup::RESTORED_FROM;
 use rempart_api::cd::CD;
 use rempart_api::compute::InstanceSpec;
+use rempart_api::hardware::{IMAGE_PROFILE, PROFILE};
 use rempart_api::portability::SERIAL;
 use rempart_api::protection::{DELETION_PROTECTION, ON};
 use rempart_api::snapshot::COPIED_FROM;
@@ -21,6 +22,7 @@ use crate::core::planner::{Plan, Planner, Rehearsal as _};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
+use crate::core::version::ClusterVersion;
 
 /// A volume in a snapshot or backup.
 pub(super) struct SourceVolume {
@@ -120,6 +122,8 @@ struct BootSource {
     login_name: Option<String>,
     /// The ISO image to install from.
     cd: Option<String>,
+    /// The hardware profile that the system needs.
+    profile: Option<String>,
 }
 
 impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
@@ -150,7 +154,13 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
         }
         let sku = self.sku(instance, Kind::InstanceSku, "/sku", request.sku.as_deref())?;
         let keys = self.ssh_keys(instance, &request.ssh_keys, &request.ssh_key_names)?;
-        let BootSource { mut volumes, login_name, cd } = self.boot_source(instance, request)?;
+        let BootSource { mut volumes, login_name, cd, profile } = self.boot_source(instance, request)?;
+        // A repeated launch keeps a profile that was changed since, unless it names one.
+        let profile =
+            request.hardware_profile.map(|chosen| chosen.name().to_owned()).or(profile.filter(|_| !exists));
+        if profile.is_some() {
+            self.state().check_version(ClusterVersion::WITH_HARDWARE_PROFILES)?;
+        }
         self.add_data_volumes(instance, request, &mut volumes)?;
         let zone = request.zone.clone().unwrap_or_else(|| self.default_zone(&volumes));
         let mut spec = spec_with_volumes(&volumes);
@@ -168,6 +178,7 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
             put.annotations.extend(login_name.clone().map(|name| (login::ANNOTATION.to_owned(), name)));
             put.annotations.extend(request.annotations.clone());
             put.extensions.extend(cd.clone().map(|image| (CD.to_owned(), image)));
+            put.extensions.extend(profile.clone().map(|name| (PROFILE.to_owned(), name)));
             put.labels.clone_from(&request.labels);
             planner.add(put, None, request)?;
             planner.check_quotas()
@@ -209,11 +220,12 @@ impl Planner<'_> {
         let sku =
             sku.map(|name| self.sku(instance, Kind::StorageSku, "/volumeSku", Some(name))).transpose()?;
         let mut cd = None;
+        let profile;
         let (mut puts, login_name) =
             match (&request.image, &request.boot_volume, &request.snapshot, &request.backup) {
                 (Some(name), None, None, None) => {
                     let image = self.image(instance, name)?;
-                    cd = cd_of(&image);
+                    (cd, profile) = (cd_of(&image), image.annotations.get(IMAGE_PROFILE).cloned());
                     (vec![self.boot_volume_for(instance, request, &image)?], Some(login_name_of(&image)))
                 }
                 (None, Some(name), None, None) => {
@@ -232,6 +244,7 @@ impl Planner<'_> {
                         volumes: vec![volume.urn.clone()],
                         login_name: self.login_name_in(&volume),
                         cd,
+                        profile: None,
                     });
                 }
                 (None, None, Some(name), None) => {
@@ -240,6 +253,12 @@ impl Planner<'_> {
                         .snapshot_volumes()
                         .first()
                         .and_then(|member| self.state().by_uid(member.uid));
+                    profile = match &snapshot.detail {
+                        Detail::Snapshot(detail) => {
+                            detail.guest.and_then(|guest| Some(guest.profile?.name().to_owned()))
+                        }
+                        _ => None,
+                    };
                     let login_name = boot.and_then(|boot| self.login_name_in(boot));
                     (self.snapshot_source(&snapshot).copies(self, instance, sku.as_ref())?, login_name)
                 }
@@ -250,6 +269,10 @@ impl Planner<'_> {
                     };
                     let login_name =
                         detail.instance.as_ref().and_then(|original| login::annotated(&original.annotations));
+                    profile = detail
+                        .settings
+                        .as_ref()
+                        .and_then(|settings| settings.metadata.extensions.get(PROFILE).cloned());
                     let source = CopySource::of_backup(&backup.urn, detail, instance);
                     (source.copies(self, instance, sku.as_ref())?, login_name.map(str::to_owned))
                 }
@@ -278,7 +301,7 @@ impl Planner<'_> {
         }
         let volumes = puts.iter().map(|put| put.urn.clone()).collect();
         puts.into_iter().try_for_each(|put| self.add(put, Some(instance), request))?;
-        Ok(BootSource { volumes, login_name, cd })
+        Ok(BootSource { volumes, login_name, cd, profile })
     }
 
     /// Returns the command that creates the boot volume for an image.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rempart_api::compute::InstanceSpec;
+use rempart_api::hardware::{HardwareProfile, IMAGE_PROFILE};
 use rempart_api::settings::is_creation_only;
 use rempart_api::workflow::{
     ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION, REPLACES_ANNOTATION, Rebuild, Resize, predecessors,
@@ -79,6 +80,8 @@ impl Plan<Rebuild, InstanceSpec> for Planner<'_> {
             request,
             request.image.as_ref().map(|_| login_name_of(&image)),
         )?;
+        let proposed = image.annotations.get(IMAGE_PROFILE).and_then(|name| HardwareProfile::named(name));
+        self.warn_of_other_profile(&instance, proposed.unwrap_or_default());
         if let Some(value) = cd_of(&image) {
             self.attach_cd(urn, value)?;
             self.warn(message!(
@@ -123,6 +126,18 @@ impl Planner<'_> {
             .filter_map(|uid| self.state().by_uid(*uid))
             .map(|volume| volume.urn.clone())
             .collect()
+    }
+
+    /// Warns if an instance gets a system that is made for another hardware profile.
+    pub(super) fn warn_of_other_profile(&mut self, instance: &Object, needed: HardwareProfile) {
+        if instance.profile() != needed {
+            self.warn(message!(
+                "hardware.other-profile",
+                "the instance keeps the hardware profile {}; if the new system does not boot, switch to {}",
+                instance.profile().name(),
+                needed.name()
+            ));
+        }
     }
 
     /// Adds a step that needs the guest to be off.

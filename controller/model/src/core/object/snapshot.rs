@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU16;
 
+use rempart_api::hardware::HardwareProfile;
 use rempart_api::{Timestamp, Urn};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -25,7 +26,7 @@ pub struct SnapshotDetail {
     pub guest: Option<SnapshotGuest>,
 }
 
-/// The instance-id that belongs to the boot volume in a snapshot.
+/// The instance-id and the hardware that belong to the boot volume in a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SnapshotGuest {
@@ -34,6 +35,9 @@ pub struct SnapshotGuest {
     /// The number of times that it had been reinitialized.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub reinitialized: Option<NonZeroU16>,
+    /// Its hardware profile, unless that was the default.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub profile: Option<HardwareProfile>,
 }
 
 impl SnapshotDetail {

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use rempart_api::compute::{InstanceSpec, PowerState, VolumeReference};
 use rempart_api::fleet::{LastDesired, LastInstance, LastObject, LastVolume, Leftover, LeftoverPart as Part};
+use rempart_api::hardware::HardwareProfile;
 use rempart_api::storage::BlockStorageSpec;
 use rempart_api::workspace::WorkspaceSpec;
 use rempart_api::{Kind, Phase, Reference, Urn, check_name};
@@ -235,6 +236,9 @@ impl Tx {
         };
         let placement = self.adopted_placement(orphan_host, last);
         let mut object = self.new_object(urn, left.uid, spec.into(), &[Phase::Pending, Phase::Creating]);
+        if instance.emulated_devices {
+            object.set_profile(HardwareProfile::Compatible);
+        }
         if let Detail::Instance(detail) = &mut object.detail {
             detail.epoch = placement.epoch;
             detail.work.bind(placement.host, placement.epoch);

@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use rempart_api::hardware::HardwareProfile;
 use rempart_api::{Kind, Phase, Urn};
 
 use crate::core::answer::{Answer, Outcome};
@@ -43,7 +44,9 @@ impl Tx {
         let is_recorded = self.state.core.version >= ClusterVersion::WITH_CHECKED_RESTORES;
         let instance = self.booting_from(volumes).filter(|_| is_recorded)?;
         let Detail::Instance(detail) = &instance.detail else { return None };
-        Some(SnapshotGuest { instance: instance.uid, reinitialized: detail.reinitialized })
+        let profile = Some(HardwareProfile::of(&instance.extensions))
+            .filter(|profile| *profile != HardwareProfile::default());
+        Some(SnapshotGuest { instance: instance.uid, reinitialized: detail.reinitialized, profile })
     }
 
     /// Refuses to restore a snapshot of an instance whose volumes have moved since.

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use rempart_api::hardware::HardwareProfile;
 use rempart_api::workflow::{
     ChangeAction, KeepReason, NetworkOptions, ORIGINAL_IMAGE_ANNOTATION, Restore, predecessors,
 };
@@ -98,6 +99,9 @@ impl Planner<'_> {
                 "{} is not in the backup, and stays attached with its present data",
                 volume.urn
             ));
+        }
+        if let Some(settings) = &detail.settings {
+            self.warn_of_other_profile(&instance, HardwareProfile::of(&settings.metadata.extensions));
         }
 
         let PendingDataVolume { volume, delete_old, .. } = restored.remove(0);
@@ -206,6 +210,9 @@ fn guest_in(backup: &BackupDetail, instance: &Object) -> Option<SnapshotGuest> {
     let mut then = present.clone();
     let counter = settings.instance_id.strip_prefix(&format!("{}-", instance.uid));
     then.reinitialized = counter.and_then(|counter| counter.parse().ok());
-    (then.instance_id(instance.uid) == settings.instance_id)
-        .then_some(SnapshotGuest { instance: instance.uid, reinitialized: then.reinitialized })
+    (then.instance_id(instance.uid) == settings.instance_id).then_some(SnapshotGuest {
+        instance: instance.uid,
+        reinitialized: then.reinitialized,
+        profile: None,
+    })
 }

@@ -1,0 +1,55 @@
+//! `set-hardware`: changes the hardware profile of an instance.
+
+use rempart_api::Kind;
+use rempart_api::action::InstanceAction;
+use rempart_api::compute::PowerState;
+use rempart_api::hardware::{HardwareProfile, PROFILE};
+use serde_json::{Value, json};
+
+use crate::args::WaitOptions;
+use crate::commands::change::modify_if_different;
+use crate::commands::power::request_action;
+use crate::plumbing::failure::Result;
+use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::{argument, workflow};
+
+/// Arguments of `set-hardware`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Example: rempart set-hardware app-1 --profile virtio --restart
+
+Install the drivers for the new devices first. If the guest does not boot, switch back. A running guest gets
+the devices at its next start.")]
+pub(crate) struct SetHardware {
+    /// Name of the instance
+    #[arg(value_parser = argument::target)]
+    name: String,
+    /// Hardware profile; compatible has a SATA boot disk and e1000e NICs
+    #[arg(long, value_parser = argument::hardware_profile())]
+    profile: HardwareProfile,
+    /// Restart the instance now, or start it if it is off
+    #[arg(long)]
+    restart: bool,
+    #[command(flatten)]
+    wait_options: WaitOptions,
+}
+
+pub(crate) async fn set(session: &Session<'_>, args: &SetHardware) -> Result<()> {
+    let (urn, profile) = (session.urn(Kind::Instance, &args.name)?, args.profile.name());
+    let change = |body: &mut Value| {
+        body["extensions"][PROFILE] = json!(profile);
+        Ok(())
+    };
+    modify_if_different(session, &urn, change).await?;
+    if args.restart {
+        request_action(session, &urn, &InstanceAction::Restart).await?;
+    }
+    if !args.wait_options.no_wait {
+        let goal = if args.restart { Goal::Power(PowerState::On) } else { Goal::Active };
+        wait::until(session, &urn, goal, args.wait_options).await?;
+    }
+    let when = if args.restart { "" } else { " The change takes effect at its next start." };
+    session.screen.note(&format!("{} has the hardware profile {profile}.{when}", full_name(&urn)));
+    workflow::print_instance(session, &urn).await
+}

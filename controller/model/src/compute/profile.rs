@@ -1,0 +1,55 @@
+//! The hardware profile of an instance (`docs/design/0058-hardware-profiles.md`).
+//!
+//! Invariant: the profile changes only if a request names another one, because a guest may lack the drivers for it.
+
+use rempart_api::Kind;
+use rempart_api::hardware::{HardwareProfile, IMAGE_PROFILE, PROFILE};
+
+use crate::core::conflicts::Operation;
+use crate::core::object::Object;
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
+
+impl Object {
+    /// Returns the hardware profile of an instance.
+    pub(crate) fn profile(&self) -> HardwareProfile {
+        HardwareProfile::of(&self.extensions)
+    }
+
+    pub(crate) fn set_profile(&mut self, profile: HardwareProfile) {
+        let mut extensions = (*self.extensions).clone();
+        extensions.insert(PROFILE.to_owned(), profile.name().to_owned());
+        self.extensions = extensions.into();
+    }
+}
+
+impl Tx {
+    /// Completes and checks the profile in the PUT of an instance. Returns whether an existing instance gets another one.
+    pub(super) fn admit_profile(&self, object: &mut Object) -> Result<bool, Refusal> {
+        if self.state.core.version < ClusterVersion::WITH_HARDWARE_PROFILES {
+            return Ok(false);
+        }
+        let old = self.state.get(&object.urn);
+        let implied = || match old {
+            Some(old) => old.extensions.get(PROFILE).cloned(),
+            None => {
+                let boot = self.state.linked(object, Kind::BlockStorage).next()?;
+                self.state.linked(boot, Kind::Image).next()?.annotations.get(IMAGE_PROFILE).cloned()
+            }
+        };
+        let Some(name) = object.extensions.get(PROFILE).cloned().or_else(implied) else { return Ok(false) };
+        let profile = HardwareProfile::named(&name).ok_or_else(|| {
+            let why = message!(
+                "hardware.unknown-profile",
+                "must be virtio or compatible; the request or its image names {name}"
+            );
+            Refusal::invalid(vec![FieldError::extension(PROFILE, why)])
+        })?;
+        object.set_profile(profile);
+        match old.filter(|old| old.profile() != profile) {
+            Some(old) => self.state.check_conflicts(Operation::UpgradeHardware, old).map(|()| true),
+            None => Ok(false),
+        }
+    }
+}

@@ -1,0 +1,95 @@
+use rempart_api::fleet::HostReport;
+use rempart_api::hardware::{IMAGE_PROFILE, PROFILE};
+use rempart_api::{ErrorCode, Kind, Urn};
+use serde_json::json;
+
+use crate::core::answer::Outcome;
+use crate::fixture::*;
+use crate::{AdoptCommand, BackupEvent, Command, RefusalClass};
+
+/// Returns a running instance whose image proposes the profile `compatible`.
+fn compatible() -> (World, Urn) {
+    let mut world = World::for_workflows();
+    world.join("h1", "a", migrating_host());
+    let image = Urn::in_tenant(Kind::Image, "t1", "debian-12");
+    world.edit(&image, |put| _ = put.annotations.insert(IMAGE_PROFILE.into(), "compatible".into())).unwrap();
+    world.launched("vm", json!({}));
+    (world, instance("vm"))
+}
+
+fn set(world: &mut World, value: &str) -> Outcome {
+    world.edit(&instance("vm"), |put| _ = put.extensions.insert(PROFILE.into(), value.into()))
+}
+
+#[test]
+fn profile_follows_the_system_and_changes_only_on_request() {
+    let (mut world, vm) = compatible();
+    let profile = |world: &World, name| world.get(&instance(name)).profile().name();
+    world.edit(&vm, |put| put.extensions.clear()).unwrap();
+    for kind in [Kind::Snapshot, Kind::Backup] {
+        world.created(&in_workspace(kind, "b"), json!({"instanceRef": "vm"}));
+        world.converge();
+    }
+    world.back_up(&in_workspace(Kind::Backup, "b"), BackupEvent::Stored(1));
+    set(&mut world, "Virtio").unwrap();
+    world.converge();
+    world.created(&volume("plain"), world.get(&volume("vm-boot")).spec.to_json());
+    for (workflow, body, expected) in [
+        ("launch", json!({"snapshot": "b"}), "compatible"),
+        ("launch", json!({"backup": "b"}), "compatible"),
+        ("restore", json!({"backup": "b"}), "compatible"),
+        ("launch", json!({"bootVolume": "plain"}), "compatible"),
+        ("launch", json!({"image": "debian-12", "hardwareProfile": "virtio"}), "virtio"),
+    ] {
+        let mut world = world.clone();
+        world.workflow(&instance("new"), workflow, body.clone()).unwrap();
+        assert_eq!(profile(&world, "new"), expected, "{body}");
+    }
+    for (named, is_same) in [(None, true), (Some("compatible"), false)] {
+        let again = json!({"image": "debian-12", "reuse": true, "hardwareProfile": named});
+        assert_eq!(world.plan(&vm, "launch", again).is_ok(), is_same);
+    }
+    for (workflow, body) in [("rebuild", json!({})), ("restore", json!({"backup": "b", "inPlace": true}))] {
+        let warnings = format!("{:?}", world.plan(&vm, workflow, body).unwrap().warnings);
+        assert!(warnings.contains("switch to compatible"), "{warnings}");
+    }
+}
+
+#[test]
+fn unknown_profiles_older_agents_and_migrations_are_refused() {
+    let (mut world, vm) = compatible();
+    assert!(set(&mut world, "sata").unwrap_err().detail.contains("virtio or compatible"));
+    let old = || HostReport { agent_version: "0.4.0".into(), ..migrating_host() };
+    world.join("h2", "a", old());
+    assert!(world.migrate("m", &vm, json!({})).unwrap_err().detail.contains("hardware profiles"));
+
+    let mut migrating = world.clone();
+    migrating.join("h2", "a", migrating_host());
+    migrating.migrate("m", &vm, json!({})).unwrap();
+    assert_eq!(set(&mut migrating, "virtio").unwrap_err().class, RefusalClass::Conflict);
+
+    world.join("h1", "a", old());
+    set(&mut world, "virtio").unwrap();
+    assert_eq!(set(&mut world, "compatible").unwrap_err().code, Some(ErrorCode::AgentTooOld));
+}
+
+#[test]
+fn adopted_orphan_keeps_its_profile() {
+    let (before, vm) = compatible();
+    let leftovers = before
+        .state
+        .on_host("h1")
+        .filter_map(|object| before.state.desired(object))
+        .map(leftover_of)
+        .collect();
+    let mut world = World::for_workflows();
+    world.join("h1", "a", HostReport { leftovers, ..migrating_host() });
+    let adopt = AdoptCommand {
+        host: "h1".into(),
+        uid: before.get(&vm).uid,
+        urn: None,
+        workspace_uid: uuid::Uuid::max(),
+    };
+    world.apply(Command::Adopt(adopt.into())).unwrap();
+    assert_eq!(world.get(&vm).profile().name(), "compatible");
+}
