@@ -1,6 +1,5 @@
 //! Hardware profiles, which choose the virtual devices of an instance. They need cluster version 6.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::StringMap;
@@ -12,7 +11,7 @@ pub const PROFILE: &str = "rempart.compute/hardware-profile";
 pub const IMAGE_PROFILE: &str = "rempart.image.hardware-profile";
 
 /// A set of virtual devices.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum HardwareProfile {

@@ -81,9 +81,6 @@ pub struct LastInstance {
     /// GPUs.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub gpus: Option<crate::gpu::InstanceGpus>,
-    /// Whether the boot disk is on SATA and the NICs are e1000e.
-    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
-    pub emulated_devices: bool,
 }
 
 /// A disk of [`LastInstance`].

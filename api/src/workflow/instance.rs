@@ -27,7 +27,8 @@ pub struct Launch {
     pub sku: Option<String>,
     /// Zone; defaults to that of existing volumes, or else the region's first.
     pub zone: Option<String>,
-    /// Virtual devices; defaults to the profile of the image, or of the instance in the snapshot or backup. Needs cluster version 6.
+    /// `virtio`, or `compatible` for a system without virtio drivers; defaults to the profile of the source.
+    #[schemars(with = "Option<String>")]
     pub hardware_profile: Option<HardwareProfile>,
     /// Size of a new boot volume in GB (GiB); defaults to the size that its image proposes, or else to that of its source.
     #[serde(rename = "sizeGB", skip_serializing_if = "Option::is_none")]

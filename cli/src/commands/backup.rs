@@ -48,13 +48,12 @@ running guest is shut down and started again. The old volumes are deleted once t
 
 /// Arguments of `backup create`.
 #[derive(Debug, clap::Args)]
-#[command(group = clap::ArgGroup::new("source").args(["volume", "instance"]).required(true))]
 pub(crate) struct Create {
     /// Name of the backup
     #[arg(value_parser = argument::target)]
     name: String,
     /// Volume to back up
-    #[arg(long, value_name = "NAME", value_parser = argument::target)]
+    #[arg(long, value_name = "NAME", value_parser = argument::target, required_unless_present = "instance", conflicts_with = "instance")]
     volume: Option<String>,
     /// Instance to back up
     #[arg(long, value_name = "NAME", value_parser = argument::target)]

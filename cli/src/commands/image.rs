@@ -73,9 +73,9 @@ pub(crate) struct Upload {
     /// Boot firmware
     #[arg(long, default_value = "uefi")]
     boot: Boot,
-    /// Tool that configures the guest at first boot (default: cloudinit-22, or none for an ISO file)
-    #[arg(long)]
-    initializer: Option<Initializer>,
+    /// Tool that configures the guest at first boot; does not apply to an ISO file
+    #[arg(long, default_value = "cloudinit-22")]
+    initializer: Initializer,
     /// Default hardware profile of its instances; compatible needs no virtio drivers
     #[arg(long, value_name = "PROFILE", value_parser = argument::hardware_profile())]
     hardware_profile: Option<HardwareProfile>,
@@ -131,7 +131,7 @@ impl Upload {
             format: Some(disk.format),
             arch: Arch::Amd64,
             boot: Boot::Bios,
-            initializer: None,
+            initializer: Initializer::CloudInit22,
             hardware_profile: None,
             login_name: None,
             volume_sku: None,
@@ -261,14 +261,11 @@ async fn create_image(
         "blockStorageRef": { "resource": source },
         "cpuArchitecture": word(&upload.arch),
         "boot": word(&upload.boot).to_uppercase(),
-        "initializer": word(&Initializer::CloudInit22),
+        "initializer": word(&upload.initializer),
     });
     let mut body = json!({ "annotations": { DIGEST_ANNOTATION: digest }, "spec": spec });
     if disk.is_iso {
         mark_as_iso(&mut body);
-    }
-    if let Some(initializer) = &upload.initializer {
-        body["spec"]["initializer"] = json!(word(initializer));
     }
     if let Some(profile) = upload.hardware_profile {
         body["annotations"][IMAGE_PROFILE] = json!(profile);

@@ -5,7 +5,7 @@ mod resume_wait;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rempart_api::fleet::{HostReport, LastObject, Virtualization};
+use rempart_api::fleet::{HostReport, Virtualization};
 use rempart_api::{Kind, Urn};
 use rempart_identity::Certificate;
 use rempart_model::{
@@ -115,16 +115,16 @@ async fn serve(
     }
     fleet.inner.fencing.note_heard(host);
     fleet.caught_up().await?;
-    let (before, leftovers, pools) =
+    let (before, (leftovers, emulated_leftovers), pools) =
         match fleet.inner.replica.state().get(&Urn::global(Kind::Host, host)).map(|host| &host.detail) {
             Some(Detail::Host(detail)) => (
                 detail.report.virtualization.clone(),
-                detail.report.leftovers.clone(),
+                (detail.report.leftovers.clone(), detail.report.emulated_leftovers.clone()),
                 wire::last_known_pools(&detail.report, &hello),
             ),
             _ => {
                 let reason = "not known yet: the hypervisor has not responded".to_owned();
-                (Virtualization { reason, ..Virtualization::default() }, Vec::new(), Vec::new())
+                (Virtualization { reason, ..Virtualization::default() }, Default::default(), Vec::new())
             }
         };
     if outgoing.is_closed() {
@@ -132,7 +132,8 @@ async fn serve(
         return Ok("the agent disconnected before the handshake completed");
     }
     // Keep the known orphans until the host reports otherwise, so that orders about them remain.
-    let mut known = HostReport { leftovers, pools, ..wire::host_report(&hello, &before)? };
+    let mut known =
+        HostReport { leftovers, emulated_leftovers, pools, ..wire::host_report(&hello, &before)? };
     let mut addresses = ReportedAddresses::from_hello(&hello)?;
     let result = match addresses.check(fleet) {
         // Ordered after any proposals of the replaced session.
@@ -365,10 +366,7 @@ async fn record_host(
         report.gpus.clear();
     }
     if state.core().version < ClusterVersion::WITH_HARDWARE_PROFILES {
-        for last in report.leftovers.iter_mut().filter_map(|left| left.last_desired.as_mut()) {
-            let LastObject::Instance(instance) = &mut last.object else { continue };
-            instance.emulated_devices = false;
-        }
+        report.emulated_leftovers.clear();
     }
     let host_seen = HostSeen {
         host: hello.host.clone(),
@@ -403,6 +401,7 @@ async fn propose_reports(
         report.unexpected_domains = wire::unexpected(unexpected);
     }
     if let Some(orphans) = observed.orphans.clone() {
+        report.emulated_leftovers = wire::emulated_orphans(&orphans);
         report.leftovers = wire::orphans(orphans);
     }
     if let Some(disk) = &observed.disk {

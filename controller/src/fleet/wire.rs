@@ -41,6 +41,7 @@ pub(super) fn host_report(hello: &proto::Hello, known: &Virtualization) -> Resul
         hypervisor: health(hypervisor),
         unexpected_domains: Vec::new(),
         leftovers: Vec::new(),
+        emulated_leftovers: Vec::new(),
         disk: hello.disk.as_ref().map(disk_usage),
         network: hello.underlay.as_ref().map(network).transpose()?,
         pools: Vec::new(),
@@ -113,6 +114,15 @@ pub(super) fn unexpected(unexpected: &proto::UnexpectedDomains) -> Vec<Unexpecte
     unexpected.domains.iter().take(100).map(domain).collect()
 }
 
+/// Returns the uids of the orphans that have emulated devices.
+pub(super) fn emulated_orphans(orphans: &proto::Orphans) -> Vec<Uuid> {
+    let uid = |left: &proto::Orphan| {
+        left.instance.as_ref()?.hardware.as_ref().filter(|hardware| hardware.emulated_devices)?;
+        Uuid::parse_str(&left.uid).ok()
+    };
+    orphans.orphans.iter().filter_map(uid).take(100).collect()
+}
+
 /// Converts orphans, skipping those without a valid uid and truncating text before it is stored.
 pub(super) fn orphans(orphans: proto::Orphans) -> Vec<Leftover> {
     let part = |part: proto::OrphanPart| match part {
@@ -146,7 +156,6 @@ fn last_instance(instance: proto::Instance) -> Option<LastDesired> {
     let object = LastObject::Instance(LastInstance {
         boot: boot(hardware.firmware())?,
         disks: hardware.disks.iter().map(disk).collect::<Option<_>>()?,
-        emulated_devices: hardware.emulated_devices,
         machine: hardware.machine,
         cpu_model: hardware.cpu_model,
         cpu_features: hardware.cpu_features,

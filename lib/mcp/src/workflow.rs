@@ -19,8 +19,8 @@ type WorkflowAction = (&'static str, &'static str, fn() -> Value);
 
 /// The workflows of model endpoints are left out, because they need a client that generates keys and reads certificate files.
 /// So are those that configure load balancers, NAT gateways and routes, whose schemas would lengthen every prompt. An assistant can
-/// write these resources like any other.
-const ACTIONS: [WorkflowAction; 13] = [
+/// write these resources like any other. Rescue mode is left out too, because it is of no use without a shell.
+const ACTIONS: [WorkflowAction; 11] = [
     (
         "launch",
         "Create and start an instance with its volumes and NIC, from one of image, bootVolume, snapshot and backup",
@@ -39,8 +39,6 @@ const ACTIONS: [WorkflowAction; 13] = [
     ("detach-nic", "Detach a NIC from a stopped instance", schema::<api::DetachNic>),
     ("attach-cd", "Attach an ISO image to an instance", schema::<rempart_api::cd::AttachCd>),
     ("eject-cd", "Eject the CD of an instance", schema::<rempart_api::cd::EjectCd>),
-    ("rescue", "Restart an instance into a rescue system", schema::<rempart_api::rescue::Rescue>),
-    ("unrescue", "Take an instance out of rescue mode", schema::<rempart_api::rescue::Unrescue>),
     ("move", "Move a public IP; without a destination, detach it", schema::<api::MoveAddress>),
 ];
 

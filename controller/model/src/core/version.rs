@@ -309,6 +309,9 @@ impl Command {
             Self::Model(model) if model.has_header_analysis() => ClusterVersion::WITH_ENDPOINT_ROLLOUTS,
             Self::Model(_) => ClusterVersion(Kind::Model.since()),
             Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
+            Self::HostSeen(seen) if !seen.report.emulated_leftovers.is_empty() => {
+                ClusterVersion::WITH_HARDWARE_PROFILES
+            }
             Self::HostSeen(seen) if !seen.report.gpus.is_empty() => ClusterVersion::WITH_GPUS,
             Self::HostSeen(seen) if !seen.traits.is_unknown() => ClusterVersion::WITH_SAFE_DRAINS,
             Self::Report(report) if report.objects.iter().any(ObjectReport::has_service) => {

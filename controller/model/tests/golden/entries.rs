@@ -582,6 +582,7 @@ pub(crate) fn host_report() -> HostReport {
             running: true,
         }],
         leftovers: Vec::new(),
+        emulated_leftovers: Vec::new(),
         disk: None,
         network: None,
         pools: Vec::new(),
@@ -657,7 +658,6 @@ pub(crate) fn report_with_last_desired() -> HostReport {
         pool: None,
     };
     let instance = LastInstance {
-        emulated_devices: false,
         gpus: None,
         machine: "pc-q35-7.2".into(),
         cpu_model: "Westmere".into(),

@@ -112,7 +112,6 @@ fn leftover(uid: Uuid, desired: &DesiredObject, running: bool) -> Option<Leftove
             let hardware = &instance.hardware;
             let disks = hardware.disks.iter().map(|disk| LastDisk { volume: disk.volume, slot: disk.slot });
             let last = LastInstance {
-                emulated_devices: instance.emulated_devices,
                 machine: hardware.machine.name().into(),
                 cpu_model: hardware.cpu_model.name().into(),
                 cpu_features: hardware.cpu_features.names().map(str::to_owned).collect(),

@@ -36,7 +36,7 @@ export interface LaunchFields {
 export function toLaunch(fields: LaunchFields, createWorkspace: boolean): Launch {
   const { source, sourceName, sku, sizeGB, volumeSku, zone, network, group, publicIp, keys, userData, isProtected } = fields;
   const allowWeb = fields.allowWeb && Boolean(network);
-  const hardwareProfile = fields.hardwareProfile as Launch["hardwareProfile"] | "";
+  const { hardwareProfile } = fields;
   const createsVolume = source !== "bootVolume";
   const nic = {
     ...(network !== DEFAULT_NETWORK && { name: network }),

@@ -83,7 +83,11 @@ fn adopted_orphan_keeps_its_profile() {
         .map(leftover_of)
         .collect();
     let mut world = World::for_workflows();
-    world.join("h1", "a", HostReport { leftovers, ..migrating_host() });
+    world.join(
+        "h1",
+        "a",
+        HostReport { leftovers, emulated_leftovers: vec![before.get(&vm).uid], ..migrating_host() },
+    );
     let adopt = AdoptCommand {
         host: "h1".into(),
         uid: before.get(&vm).uid,

@@ -236,7 +236,7 @@ impl Tx {
         };
         let placement = self.adopted_placement(orphan_host, last);
         let mut object = self.new_object(urn, left.uid, spec.into(), &[Phase::Pending, Phase::Creating]);
-        if instance.emulated_devices {
+        if orphan_host.detail.report.emulated_leftovers.contains(&left.uid) {
             object.set_profile(HardwareProfile::Compatible);
         }
         if let Detail::Instance(detail) = &mut object.detail {
