@@ -63,7 +63,7 @@ async fn an_uploaded_iso_boots_on_the_screen_and_can_be_ejected() {
     browser.sees("alice turned on rescue mode for instance db").await;
     browser.wait_until("no CD buttons", "return !document.body.innerText.includes('Eject CD')").await;
     browser.click("Leave rescue mode").await;
-    browser.sees("The instance returns to its own system").await;
+    browser.sees("The rescue system is shut down").await;
     fixture.confirm("Leave rescue mode").await;
     browser.sees("alice turned off rescue mode for instance db").await;
     browser.sees("Eject CD").await;
