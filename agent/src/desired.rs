@@ -4,7 +4,6 @@
 //! types into them, and validates them: afterwards a uid is a UUID, a digest is 64 hexadecimal digits, a size is in bounds, and
 //! nothing needs checking again.
 
-use rempart_net::Mac;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use uuid::Uuid;
@@ -13,7 +12,10 @@ pub mod hostname;
 pub mod last_desired;
 pub mod migration;
 pub mod network;
+mod seed;
 pub mod wire;
+
+pub use seed::{Seed, SeedNic};
 
 /// Position of a desired state in the order of states: see [`Stamp::supersedes`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -338,6 +340,11 @@ impl Instance {
         self.hardware.iter().flat_map(|hardware| hardware.disks.iter().map(|disk| disk.volume))
     }
 
+    /// Returns whether the instance has a hardware profile for Windows.
+    pub fn is_windows(&self) -> bool {
+        self.hardware.as_ref().is_some_and(|hardware| hardware.windows)
+    }
+
     /// Returns the seed for the guest's next start.
     pub fn boot_seed(&self) -> &Seed {
         self.rescue.as_ref().unwrap_or(&self.seed)
@@ -349,8 +356,8 @@ impl Instance {
     }
 }
 
-/// The number of SATA ports for CD drives. The next port is that of a SATA boot disk.
-pub const MAX_CD_DRIVES: usize = 3;
+/// The number of SATA ports for CD drives. The next ports are those of a config drive and of a SATA boot disk.
+pub const MAX_CD_DRIVES: u8 = 2;
 
 /// Guest-visible hardware, allocated once by the controllers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -381,6 +388,9 @@ pub struct Hardware {
     /// Whether the boot disk is on SATA and the NICs are e1000e.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub emulated_devices: bool,
+    /// Whether the guest has a hardware profile for Windows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub windows: bool,
 }
 
 /// The GPUs that a guest gets at each start.
@@ -418,49 +428,6 @@ pub struct Nic {
     /// MTU advertised to the guest.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub mtu: u32,
-}
-
-/// Data for cloud-init's NoCloud source. This is tenant data, so `Debug` shows sizes only.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seed {
-    /// cloud-init runs its once-per-instance modules again when it changes.
-    pub instance_id: String,
-    /// Host name of the guest.
-    pub hostname: String,
-    /// Keys for the default user.
-    pub ssh_keys: Vec<String>,
-    /// Passed on byte for byte.
-    pub user_data: String,
-    /// Interfaces to networks, the primary one first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub nics: Vec<SeedNic>,
-}
-
-/// Guest-side configuration of a network interface.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SeedNic {
-    /// MAC address that identifies the interface.
-    pub mac: Mac,
-    /// Whether the guest should request an IPv4 address.
-    pub ipv4: bool,
-    /// Whether the guest should request an IPv6 address.
-    pub ipv6: bool,
-}
-
-impl Seed {
-    /// Returns whether the seed holds user data or SSH keys, which must not outlive the guest.
-    pub fn has_secrets(&self) -> bool {
-        !(self.user_data.is_empty() && self.ssh_keys.is_empty())
-    }
-}
-
-impl fmt::Debug for Seed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Seed")
-            .field("ssh_keys", &self.ssh_keys.len())
-            .field("user_data_bytes", &self.user_data.len())
-            .finish_non_exhaustive()
-    }
 }
 
 /// The configuration of a managed service. It holds secrets, so `Debug` omits it.

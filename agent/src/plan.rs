@@ -472,6 +472,8 @@ pub fn guest(
         gpus: Vec::new(),
         cd_drives: hardware.cd_drives.iter().map(|cd| Some(host.images.file(cd.as_ref()?))).collect(),
         emulated_devices: hardware.emulated_devices,
+        // A rescue system need not be signed, and reads the usual seed.
+        windows: hardware.windows && instance.rescue.is_none(),
         is_rescue: instance.rescue.is_some(),
         seed: data.seed_file(instance.uid),
         run_dir: data.run_dir(instance.uid),

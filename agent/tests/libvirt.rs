@@ -87,6 +87,7 @@ impl Fixture {
             gpus: Vec::new(),
             cd_drives: Vec::new(),
             emulated_devices: false,
+            windows: false,
             is_rescue: false,
             seed: files.join("seed.img"),
             run_dir: files.clone(),

@@ -1,4 +1,4 @@
-//! ISO images, and the CD drive of an instance. Both need cluster version 6.
+//! ISO images, and the CD drives of an instance. Both need cluster version 6.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,6 +7,15 @@ use crate::{Kind, StringMap, Urn};
 
 /// Extension of an instance: the image in its CD drive, as `NAME` or `public/NAME`. An empty value means an empty drive.
 pub const CD: &str = "rempart.compute/cd";
+
+/// Extension of an instance: the image in its second drive, from which an installer loads drivers. The values are those of [`CD`].
+pub const DRIVER_CD: &str = "rempart.compute/driver-cd";
+
+/// The extensions of both drives, in the order in which a guest sees them.
+pub const DRIVES: [&str; 2] = [CD, DRIVER_CD];
+
+/// Name of the ISO image that a launch with the profile `windows` attaches as the driver CD, if it exists.
+pub const DEFAULT_DRIVER_IMAGE: &str = "virtio-drivers";
 
 /// Annotation of an image. With the value [`ISO`], a launch or rebuild attaches the image as a CD, and creates a blank boot volume.
 pub const IMAGE_TYPE: &str = "rempart.image.type";
@@ -40,12 +49,19 @@ pub fn image(tenant: &str, value: &str) -> Option<Urn> {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct AttachCd {
-    /// Name of the ISO image, as for a launch. It replaces the current CD.
+    /// Name of the ISO image, as for a launch.
     pub image: String,
+    /// Selects the second drive.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub drivers: bool,
 }
 
 /// Request body of `eject-cd`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
-pub struct EjectCd {}
+pub struct EjectCd {
+    /// Selects the second drive.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub drivers: bool,
+}

@@ -191,10 +191,9 @@ pub struct HostReport {
     /// Files in the agent's directories, and domains, that are not in the host's desired state. They are left untouched.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub leftovers: Vec<Leftover>,
-    /// UIDs of the leftover instances that have a SATA boot disk and e1000e NICs.
-    #[serde(skip_serializing_if = "Vec::is_empty", default)]
-    #[schemars(with = "Vec<String>")]
-    pub emulated_leftovers: Vec<uuid::Uuid>,
+    /// The hardware profiles of leftover instances by UID, except for the default one.
+    #[serde(skip_serializing_if = "crate::StringMap::is_empty", default)]
+    pub leftover_profiles: crate::StringMap,
     /// Usage of the volume file system; absent if the agent does not report it.
     pub disk: Option<DiskUsage>,
     /// The host's setup for tenant networks; absent if it carries none.

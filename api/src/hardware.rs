@@ -1,5 +1,6 @@
 //! Hardware profiles, which choose the virtual devices of an instance. They need cluster version 6.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::StringMap;
@@ -12,7 +13,7 @@ pub const IMAGE_PROFILE: &str = "rempart.image.hardware-profile";
 
 /// A set of virtual devices.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum HardwareProfile {
     /// Disks and NICs are virtio devices, which are the fastest.
@@ -20,17 +21,33 @@ pub enum HardwareProfile {
     Virtio,
     /// For systems without virtio drivers: the boot volume is a SATA disk, and the NICs are Intel e1000e.
     Compatible,
+    /// Like `Compatible`, with Secure Boot, Hyper-V enlightenments and a config drive for cloudbase-init.
+    Windows,
+    /// Like `Windows`, for a system that has the virtio drivers.
+    WindowsVirtio,
 }
 
 impl HardwareProfile {
     /// All profiles.
-    pub const ALL: &[HardwareProfile] = &[Self::Virtio, Self::Compatible];
+    pub const ALL: &[HardwareProfile] = &[Self::Virtio, Self::Compatible, Self::Windows, Self::WindowsVirtio];
+
+    /// Returns the profile with these properties.
+    pub const fn new(is_windows: bool, has_emulated_devices: bool) -> HardwareProfile {
+        match (is_windows, has_emulated_devices) {
+            (false, false) => Self::Virtio,
+            (false, true) => Self::Compatible,
+            (true, true) => Self::Windows,
+            (true, false) => Self::WindowsVirtio,
+        }
+    }
 
     /// Returns the profile's name in the API.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Virtio => "virtio",
             Self::Compatible => "compatible",
+            Self::Windows => "windows",
+            Self::WindowsVirtio => "windows-virtio",
         }
     }
 
@@ -46,6 +63,25 @@ impl HardwareProfile {
 
     /// Returns whether the boot disk and the NICs emulate physical devices.
     pub fn has_emulated_devices(self) -> bool {
-        self != Self::Virtio
+        matches!(self, Self::Compatible | Self::Windows)
+    }
+
+    /// Returns whether this is one of the two profiles for Windows. That never changes for an instance.
+    pub fn is_windows(self) -> bool {
+        matches!(self, Self::Windows | Self::WindowsVirtio)
+    }
+}
+
+/// The response to `GET /providers/rempart.console/v1/{path of the instance}/guest/password`.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct InitialPassword {
+    /// The password that cloudbase-init sets at the first boot.
+    pub password: String,
+}
+
+impl std::fmt::Debug for InitialPassword {
+    fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        to.write_str("InitialPassword")
     }
 }

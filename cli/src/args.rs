@@ -8,8 +8,8 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::{
     apply, audit, cd, change, cluster, console, context, create, dependence, export, failover, fleet,
-    hardware, host, image, import, launch, mcp, migration, model, net, power, protection, public_ip, rebuild,
-    rescue, resize, security_group, sovereignty, ssh, ssh_key, volume, web,
+    hardware, host, image, import, launch, mcp, migration, model, net, password, power, protection,
+    public_ip, rebuild, rescue, resize, security_group, sovereignty, ssh, ssh_key, volume, web,
 };
 use crate::plumbing::argument;
 use crate::plumbing::kinds::KindName;
@@ -173,6 +173,8 @@ restarted automatically, whatever its priority.")]
     SetFailover(failover::SetFailover),
     /// Switch an instance between virtio and compatible devices
     SetHardware(hardware::SetHardware),
+    /// Show the initial password of a Windows instance
+    Password(password::Password),
     /// Delete resources and wait for completion
     #[command(visible_alias = "rm")]
     Delete(Delete),
@@ -181,7 +183,7 @@ restarted automatically, whatever its priority.")]
     /// Start instances
     #[command(after_help = "Example: rempart start web-1 web-2 --timeout 60")]
     Start(power::Power),
-    /// Shut instances down with the power button; force them off after 30 seconds
+    /// Shut instances down with the power button; force them off after 30 seconds (Windows: 5 minutes)
     #[command(after_help = "Example: rempart stop web-1")]
     Stop(power::Power),
     /// Restart instances

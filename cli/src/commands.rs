@@ -30,6 +30,7 @@ pub(crate) mod model;
 pub(crate) mod nat_gateway;
 pub(crate) mod net;
 pub(crate) mod nic;
+pub(crate) mod password;
 pub(crate) mod power;
 pub(crate) mod protection;
 pub(crate) mod public_ip;

@@ -14,9 +14,9 @@ use rempart_api::action::InstanceAction;
 use args::{Args, Command, List, suggestions};
 use commands::{
     apply, audit, cd, change, cluster, console, context, create, dependence, endpoint, export, failover,
-    fleet, hardware, host, image, import, launch, mcp, migration, model, net, power, protection, public_ip,
-    rebuild, rescue, resize, resources, security_group, sovereignty, ssh, ssh_key, status, top, usage,
-    volume, watch, web,
+    fleet, hardware, host, image, import, launch, mcp, migration, model, net, password, power, protection,
+    public_ip, rebuild, rescue, resize, resources, security_group, sovereignty, ssh, ssh_key, status, top,
+    usage, volume, watch, web,
 };
 use plumbing::config::Config;
 use plumbing::failure::{Exit, Failure, Result};
@@ -140,6 +140,7 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
         Command::Rescue(command) => rescue::enter(&open()?, command).await,
         Command::Unrescue(command) => rescue::leave(&open()?, command).await,
         Command::SetHardware(command) => hardware::set(&open()?, command).await,
+        Command::Password(command) => password::show(&open()?, command).await,
         Command::Cd(command) => cd::run(&open()?, command).await,
         Command::Grow(grow) => change::grow(&open()?, grow).await,
         Command::Resize(resize) => resize::run(&open()?, resize).await,

@@ -9,7 +9,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rempart_api::cd::{self, CD};
+use rempart_api::cd::{self, DRIVES};
 use rempart_api::client::{Client, ClientError};
 use rempart_api::dry_run::MAX_WRITES;
 use rempart_api::{Problem, ProblemType, Urn};
@@ -143,8 +143,9 @@ impl DryRunner {
         let mut body = body(resource, &state);
         add_untraced(resource, config, None, &Json::Null, &mut body["spec"]);
         // A CD is given by its name, and every other dependency by its URN.
-        let cd = body["extensions"][CD].as_str().and_then(|name| cd::image(urn.tenant(), name));
-        let text = serde_json::json!([body, cd.map(|image| image.to_string())]).to_string();
+        let cds = DRIVES
+            .map(|drive| Some(cd::image(urn.tenant(), body["extensions"][drive].as_str()?)?.to_string()));
+        let text = serde_json::json!([body, cds]).to_string();
         let settable = resource.spec.iter().filter(|one| one.presence != Presence::Computed);
         let mut settable =
             settable.map(|one| one.name.as_str()).chain(["labels", "annotations", "extensions"]);

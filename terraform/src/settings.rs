@@ -2,7 +2,7 @@
 //!
 //! Invariant: an apply changes a setting only if its plan showed that change, even if the plan was saved long before.
 
-use rempart_api::cd::CD;
+use rempart_api::cd::{CD, DRIVER_CD};
 use rempart_api::client::Client;
 use rempart_api::failover::FAILOVER;
 use rempart_api::hardware::PROFILE;
@@ -33,7 +33,7 @@ pub fn changes(resource: &Resource, prior: &Object, mut planned: Json) -> Json {
 }
 
 /// The extensions that a configuration manages only if it names them.
-const OPTIONAL_EXTENSIONS: [&str; 3] = [FAILOVER, CD, PROFILE];
+const OPTIONAL_EXTENSIONS: [&str; 4] = [FAILOVER, CD, DRIVER_CD, PROFILE];
 
 /// Hides an optional extension that was set outside the state `known`, so that no plan removes it.
 pub fn hide_unmanaged(known: &Object, view: &mut ResourceView) {

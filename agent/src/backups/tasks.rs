@@ -179,11 +179,23 @@ fn id(backup: &wire::Sibling) -> Result<BackupId, BackupError> {
 }
 
 fn instance_config(task: &wire::Task) -> Result<Option<InstanceConfig>, BackupError> {
-    let Some(wire::Machine { name, vcpus, memory_mib, uefi }) = task.machine.clone() else { return Ok(None) };
+    let Some(wire::Machine { name, vcpus, memory_mib, uefi, emulated_devices, windows }) =
+        task.machine.clone()
+    else {
+        return Ok(None);
+    };
     let volumes = task
         .disks
         .iter()
         .flat_map(|disk| &disk.vault)
         .map(|repository| repositories::uid(&repository.volume_uid));
-    Ok(Some(InstanceConfig { name, vcpus, memory_mib, uefi, volumes: volumes.collect::<Result<_, _>>()? }))
+    Ok(Some(InstanceConfig {
+        name,
+        vcpus,
+        memory_mib,
+        uefi,
+        emulated_devices,
+        windows,
+        volumes: volumes.collect::<Result<_, _>>()?,
+    }))
 }

@@ -114,6 +114,7 @@ fn hardware(hardware: &Hardware) -> wire::Hardware {
         // An adopted instance gets no CD, because the name of its image is unknown.
         cd_drives: Vec::new(),
         emulated_devices: hardware.emulated_devices,
+        windows: hardware.windows,
         gpus: hardware.gpus.clone().map(|gpus| wire::GuestGpus { model: gpus.model, count: gpus.count }),
     }
 }

@@ -288,7 +288,12 @@ fn instance(message: wire::Instance) -> Result<Instance, String> {
     let power = message.power.unwrap_or_default();
     // User data often formats volumes, so a rescue system must not run it.
     let rescue = message.rescue.filter(|_| presence == Presence::Present).map(|wire::Rescue { ssh_keys }| {
-        seed(wire::Seed { ssh_keys, user_data: String::new(), ..message.seed.clone().unwrap_or_default() })
+        seed(wire::Seed {
+            ssh_keys,
+            user_data: String::new(),
+            admin_password: None,
+            ..message.seed.clone().unwrap_or_default()
+        })
     });
     let (hardware, seed) = match presence {
         Presence::Present => {
@@ -360,6 +365,7 @@ fn hardware(message: wire::Hardware) -> Result<Hardware, String> {
         gpus: message.gpus.map(gpus).transpose()?,
         cd_drives: cd_drives(message.cd_drives)?,
         emulated_devices: message.emulated_devices,
+        windows: message.windows,
     };
     let mut slots: Vec<u32> = hardware.disks.iter().map(|disk| disk.slot).collect();
     slots.extend(hardware.nics.iter().map(|nic| nic.slot));
@@ -370,7 +376,10 @@ fn hardware(message: wire::Hardware) -> Result<Hardware, String> {
 }
 
 fn cd_drives(drives: Vec<wire::CdDrive>) -> Result<Vec<Option<Blob>>, String> {
-    ensure(drives.len() <= super::MAX_CD_DRIVES, "the SATA controller has only three ports for CD drives")?;
+    ensure(
+        drives.len() <= super::MAX_CD_DRIVES.into(),
+        "the SATA controller has only two ports for CD drives",
+    )?;
     let mut images = drives.iter().filter_map(|drive| drive.image.as_ref());
     ensure(images.all(|image| image.format() == wire::ImageFormat::Raw), "a CD must be a raw image")?;
     drives.into_iter().map(|drive| drive.image.map(blob).transpose()).collect()
@@ -417,6 +426,7 @@ fn seed(message: wire::Seed) -> Result<Seed, String> {
         hostname: message.hostname,
         ssh_keys: message.ssh_keys,
         user_data: message.user_data,
+        admin_password: message.admin_password,
         nics: message.nics.into_iter().map(seed_nic).collect::<Result<_, _>>()?,
     })
 }

@@ -26,6 +26,7 @@ pub mod nbd;
 pub mod overlay;
 pub mod pool;
 pub mod saved_variables;
+mod scratch;
 pub mod seed;
 pub mod simulated;
 pub mod snapshot_reader;
@@ -214,6 +215,9 @@ pub enum DiskError {
     /// The seed does not fit its image.
     #[error("the cloud-init seed does not fit: {0}")]
     SeedTooLarge(String),
+    /// The seed of a Windows guest could not be built.
+    #[error("cannot build the config drive: {0}")]
+    ConfigDrive(io::Error),
     /// A directory could not be made.
     #[error(transparent)]
     Layout(#[from] crate::layout::LayoutError),

@@ -1,8 +1,9 @@
-//! The NoCloud seed: a small FAT image labelled `cidata` from which cloud-init configures a guest.
+//! The NoCloud seed: a small FAT image labelled `cidata` from which cloud-init configures a guest. Windows gets a config drive
+//! instead (`config_drive`).
 //!
 //! Tenant input either goes through a typed serialiser or is the whole content of its own file, so no string can inject another key.
 //! cloud-init reads our JSON with a YAML parser, so it is written in the subset of JSON that both parse alike ([`YamlSafe`]). The
-//! image is deterministic.
+//! FAT image is deterministic.
 //!
 //! A trailer sector after the file system holds the seed's fingerprint, so [`read_fingerprint`] can check whether a file is current
 //! without reading it all.
@@ -22,6 +23,7 @@ use std::io::{self, Cursor, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+mod config_drive;
 mod guest;
 #[cfg(test)]
 mod tests;
@@ -109,7 +111,11 @@ pub fn write(path: &Path, seed: &Seed) -> Result<(), DiskError> {
 pub fn fingerprint(seed: &Seed) -> String {
     let mut hasher = Sha256::new();
     hasher.update(TRAILER_PREFIX);
-    for field in [&seed.instance_id, &seed.hostname, &seed.user_data].into_iter().chain(&seed.ssh_keys) {
+    for field in [&seed.instance_id, &seed.hostname, &seed.user_data]
+        .into_iter()
+        .chain(&seed.ssh_keys)
+        .chain(&seed.admin_password)
+    {
         hasher.update((field.len() as u64).to_be_bytes());
         hasher.update(field);
     }
@@ -130,18 +136,31 @@ pub fn read_fingerprint(path: &Path) -> Option<String> {
 
 /// Returns whether there is a seed at `path` whose instance-id differs from that of `seed`.
 ///
-/// QEMU's user owns the file, so its file system is not parsed: every file in it starts at a sector boundary, and `meta-data` starts
+/// QEMU's user owns the file, so its file system is not parsed: every file in it starts at a sector boundary, and the metadata starts
 /// with the id.
 pub fn has_other_instance_id(path: &Path, seed: &Seed) -> bool {
     let mut bytes = vec![0; FILE_SYSTEM_BYTES];
     let read = File::open(path).and_then(|file| file.read_exact_at(&mut bytes, 0));
     let (Ok(()), Ok(id)) = (read, json(&seed.instance_id)) else { return false };
-    let beginning = [b"{\"instance-id\":", id.as_slice()].concat();
-    !bytes.chunks(SECTOR_BYTES).any(|sector| sector.starts_with(&beginning))
+    let beginnings = ["{\"instance-id\":", "{\"uuid\":"].map(|key| [key.as_bytes(), &id].concat());
+    !bytes.chunks(SECTOR_BYTES).any(|sector| beginnings.iter().any(|beginning| sector.starts_with(beginning)))
 }
 
 /// Builds the seed image.
 fn image(seed: &Seed) -> Result<Vec<u8>, DiskError> {
+    let mut bytes =
+        if seed.admin_password.is_some() { config_drive::image(seed)? } else { no_cloud_image(seed)? };
+    if bytes.len() > FILE_SYSTEM_BYTES {
+        return Err(DiskError::SeedTooLarge(format!("it has {} bytes", bytes.len())));
+    }
+    bytes.resize(FILE_SYSTEM_BYTES, 0);
+    bytes.extend_from_slice(TRAILER_PREFIX.as_bytes());
+    bytes.extend_from_slice(fingerprint(seed).as_bytes());
+    bytes.resize(FILE_SYSTEM_BYTES + TRAILER_BYTES, 0);
+    Ok(bytes)
+}
+
+fn no_cloud_image(seed: &Seed) -> Result<Vec<u8>, DiskError> {
     let too_large = |error: io::Error| DiskError::SeedTooLarge(error.to_string());
     let meta_data = MetaData {
         instance_id: &seed.instance_id,
@@ -159,11 +178,7 @@ fn image(seed: &Seed) -> Result<Vec<u8>, DiskError> {
     if !seed.nics.is_empty() {
         files.push(("network-config", &network_config));
     }
-    let mut bytes = file_system(&files).map_err(too_large)?;
-    bytes.extend_from_slice(TRAILER_PREFIX.as_bytes());
-    bytes.extend_from_slice(fingerprint(seed).as_bytes());
-    bytes.resize(FILE_SYSTEM_BYTES + TRAILER_BYTES, 0);
-    Ok(bytes)
+    file_system(&files).map_err(too_large)
 }
 
 fn file_system(files: &[(&str, &[u8])]) -> io::Result<Vec<u8>> {

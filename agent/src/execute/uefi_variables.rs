@@ -1,13 +1,16 @@
 //! Decides which UEFI variables a guest starts with, and which guest's variables a snapshot saves.
 //!
 //! A guest without a variable store gets the first of these that exists and fits the firmware: those that its last host saved,
-//! those of its import, those of its boot volume, the firmware's defaults.
+//! those of its import, those of its boot volume, the Secure Boot keys for Windows, the firmware's defaults.
 
 use super::{ActionError, Executor};
 use crate::desired::Instance;
 use crate::disk::saved_variables::SavePoint;
 use crate::disk::{DiskError, uefi_variables};
 use crate::vm::HypervisorError;
+use crate::vm::firmware::SECURE_BOOT_TEMPLATE;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use uuid::Uuid;
 
 impl Executor {
@@ -23,6 +26,7 @@ impl Executor {
             driver.uefi_variables(SavePoint::Guest(instance))?,
             imported,
             driver.uefi_variables(SavePoint::Initial)?,
+            record.instance.is_windows().then(|| STANDARD.encode(SECURE_BOOT_TEMPLATE)),
         ];
         candidates.iter().flatten().try_for_each(|encoded| self.disks.seed_uefi_variables(instance, encoded))
     }

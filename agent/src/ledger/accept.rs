@@ -118,6 +118,7 @@ impl Ledger {
             // The instance never starts again, but its record stays until the controllers stop listing it, so drop its secrets now.
             instance.seed.user_data.clear();
             instance.seed.ssh_keys.clear();
+            instance.seed.admin_password = None;
         }
         let mut offered = InstanceRecord {
             stamp: stamp.clone(),

@@ -60,6 +60,7 @@ fn present(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&D
         record: input.ledger.power.get(&uid),
         running,
         paused: domain.is_some_and(|domain| domain.paused),
+        windows: record.instance.is_windows() && domain.is_some_and(|domain| !domain.attached.is_rescue),
         off_cause: domain.and_then(|domain| domain.off_cause),
         boot_id: &input.world.boot_id,
         pressed: input.pressed.get(&uid).copied(),

@@ -34,6 +34,8 @@ mod tests;
 
 /// Grace period between the first press of the power button and a forced power-off.
 pub const STOP_GRACE: Duration = Duration::from_secs(30);
+/// The same for Windows, which installs updates during a shutdown.
+const WINDOWS_STOP_GRACE: Duration = Duration::from_secs(300);
 /// Interval between presses of the power button: a guest that is still booting misses the first one.
 const PRESS_INTERVAL: Duration = Duration::from_secs(3);
 
@@ -53,6 +55,8 @@ pub struct PowerInput<'a> {
     pub running: bool,
     /// Whether QEMU is running with the guest paused.
     pub paused: bool,
+    /// Whether the guest was started with a profile for Windows.
+    pub windows: bool,
     /// The cause, if the guest is off.
     pub off_cause: Option<OffCause>,
     /// The host's current boot id.
@@ -181,7 +185,7 @@ fn keep_stopping(input: PowerInput<'_>) -> PowerPlan {
     match pressed {
         None => PowerPlan { moves: vec![PowerMove::PressButton(input.desired.generation)], wake_after: None },
         Some(ButtonPress { ago, last_ago, .. }) => {
-            let left = STOP_GRACE.saturating_sub(ago);
+            let left = if input.windows { WINDOWS_STOP_GRACE } else { STOP_GRACE }.saturating_sub(ago);
             let pause = PRESS_INTERVAL.saturating_sub(last_ago);
             if left.is_zero() {
                 PowerPlan { moves: vec![PowerMove::PowerOff], wake_after: None }

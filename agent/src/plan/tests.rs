@@ -61,6 +61,7 @@ pub(crate) fn instance() -> Instance {
             gpus: None,
             cd_drives: Vec::new(),
             emulated_devices: false,
+            windows: false,
             machine: "pc-q35-7.2".into(),
             cpu_model: "Nehalem".into(),
             cpu_features: Vec::new(),

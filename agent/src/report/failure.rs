@@ -184,6 +184,7 @@ fn of_disk_error(error: &DiskError) -> Failure {
         DiskError::VolumeExists(_)
         | DiskError::Ceph(_)
         | DiskError::CephFull(_)
+        | DiskError::ConfigDrive(_)
         | DiskError::NotLoaded
         | DiskError::SnapshotUnreadable(..)
         | DiskError::Tool { .. }

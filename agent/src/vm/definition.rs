@@ -39,6 +39,7 @@ mod pci;
 mod secrets;
 #[cfg(test)]
 mod tests;
+mod windows;
 
 pub use attached::AttachedDevices;
 pub use cd_drives::write_cd_drive;
@@ -65,9 +66,11 @@ pub struct DefinitionFacts {
     pub acceleration: Acceleration,
     /// Firmware for UEFI guests, if there is one.
     pub uefi: Option<UefiImage>,
+    /// Firmware that can enforce Secure Boot, if there is one.
+    pub secure_uefi: Option<UefiImage>,
 }
 
-/// OVMF on this host, without secure boot.
+/// A build of OVMF on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UefiImage {
     /// The code, mapped read-only.
@@ -106,6 +109,9 @@ pub enum DefinitionError {
     /// A UEFI guest on a host without OVMF.
     #[error("this host has no UEFI firmware")]
     NoUefi,
+    /// A Windows guest on a host whose OVMF lacks Secure Boot.
+    #[error("this host has no 4 MB UEFI firmware with Secure Boot; install Debian's package ovmf")]
+    NoSecureBoot,
     /// Should not happen.
     #[error("the domain definition cannot be written: {0}")]
     Document(String),
@@ -122,6 +128,9 @@ pub fn write(guest: &Guest, facts: &DefinitionFacts) -> Result<String, Definitio
     let host = facts.digest();
     let loader = match (guest.firmware, &facts.uefi) {
         (Firmware::Bios, _) => None,
+        (Firmware::Uefi, _) if guest.windows => {
+            Some(facts.secure_uefi.as_ref().ok_or(DefinitionError::NoSecureBoot)?)
+        }
         (Firmware::Uefi, Some(image)) => Some(image),
         (Firmware::Uefi, None) => return Err(DefinitionError::NoUefi),
     };
@@ -131,6 +140,8 @@ pub fn write(guest: &Guest, facts: &DefinitionFacts) -> Result<String, Definitio
     let features =
         guest.cpu_features.iter().map(String::as_str).chain(address_width.as_ref().map(|_| "pdpe1gb"));
     let features = features.map(cpu_feature).collect::<Result<_, _>>()?;
+    // QEMU does not start with enlightenments under emulation.
+    let is_enlightened = guest.windows && facts.acceleration == Acceleration::Kvm;
     let document = Domain {
         kind: match facts.acceleration {
             Acceleration::Kvm => "kvm",
@@ -143,7 +154,14 @@ pub fn write(guest: &Guest, facts: &DefinitionFacts) -> Result<String, Definitio
         current_memory: memory(),
         vcpu: Vcpu { placement: "static", count: guest.vcpus },
         os: os(guest, loader)?,
-        features: Features { acpi: Empty {}, apic: Empty {}, vmport: State { state: "off" } },
+        features: Features {
+            acpi: Empty {},
+            apic: Empty {},
+            vmport: State { state: "off" },
+            // System management mode keeps the guest's kernel from rewriting the Secure Boot keys.
+            smm: (guest.windows && loader.is_some()).then_some(windows::ON),
+            hyperv: is_enlightened.then_some(windows::ENLIGHTENMENTS),
+        },
         cpu: Cpu {
             mode: "custom",
             matching: "exact",
@@ -156,11 +174,14 @@ pub fn write(guest: &Guest, facts: &DefinitionFacts) -> Result<String, Definitio
         },
         clock: Clock {
             offset: "utc",
-            timer: vec![
+            timer: [
                 Timer { name: "rtc", tick_policy: Some("catchup"), present: None },
                 Timer { name: "pit", tick_policy: Some("delay"), present: None },
                 Timer { name: "hpet", tick_policy: None, present: Some("no") },
-            ],
+            ]
+            .into_iter()
+            .chain(is_enlightened.then_some(windows::HYPERV_CLOCK))
+            .collect(),
         },
         on_poweroff: "destroy",
         on_reboot: "restart",
@@ -208,7 +229,7 @@ fn os<'a>(guest: &'a Guest, uefi: Option<&'a UefiImage>) -> Result<Os<'a>, Defin
         Some(image) => (
             Some(Loader {
                 read_only: "yes",
-                secure: "no",
+                secure: if guest.windows { "yes" } else { "no" },
                 kind: "pflash",
                 path: writable_path("UEFI code", &image.code)?,
             }),
@@ -248,7 +269,8 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
     }
     let drives = (0..)
         .zip(&guest.cd_drives)
-        .map(|(drive, image)| cd_drives::cd_drive(drive, image.as_deref(), guest.is_rescue));
+        .map(|(drive, image)| cd_drives::cd_drive(drive, image.as_deref(), guest.is_rescue))
+        .chain(guest.windows.then(|| cd_drives::config_drive(&guest.seed)));
     // Graphical installers need absolute positions: over VNC, the pointer of a PS/2 mouse drifts away from the user's.
     let tablet = (guest.emulated_devices || !guest.cd_drives.is_empty())
         .then_some(Input { kind: "tablet", bus: "usb" });

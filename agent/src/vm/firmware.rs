@@ -13,16 +13,27 @@ mod tests;
 /// Search path for descriptors. A file in an earlier directory hides one of the same name in a later one.
 const DIRECTORIES: [&str; 2] = ["/etc/qemu/firmware", "/usr/share/qemu/firmware"];
 
-/// Features that enforce or presume secure boot, or need a machine that our definitions do not describe.
-const UNWANTED_FEATURES: [&str; 3] = ["secure-boot", "enrolled-keys", "requires-smm"];
+/// The features of a descriptor that concern Secure Boot. Keys are never taken from a distribution's template.
+const SECURITY_FEATURES: [&str; 3] = ["secure-boot", "enrolled-keys", "requires-smm"];
+
+/// The gzip-compressed variable store of a new guest with Secure Boot, from `scripts/secure-boot-template`.
+pub const SECURE_BOOT_TEMPLATE: &[u8] = include_bytes!("firmware/secure-boot-variables.fd.gz");
+/// Its uncompressed size, which only OVMF's 4 MB build accepts.
+const SECURE_BOOT_TEMPLATE_BYTES: u64 = 540_672;
 
 /// Returns the firmware for this host's UEFI guests.
 pub fn uefi_of_this_host() -> Option<UefiImage> {
-    find(&DIRECTORIES.map(Path::new))
+    find(&DIRECTORIES.map(Path::new), &[])
 }
 
-/// Returns the first suitable firmware by file name, which is how descriptors state their priority.
-fn find(directories: &[&Path]) -> Option<UefiImage> {
+/// Returns the firmware for this host's guests with Secure Boot.
+pub fn secure_uefi_of_this_host() -> Option<UefiImage> {
+    let image = find(&DIRECTORIES.map(Path::new), &["secure-boot", "requires-smm"])?;
+    (image.variables_template.metadata().ok()?.len() == SECURE_BOOT_TEMPLATE_BYTES).then_some(image)
+}
+
+/// Returns the first firmware with exactly these security features. Descriptors state their priority by their file names.
+fn find(directories: &[&Path], features: &[&str]) -> Option<UefiImage> {
     let mut descriptors = BTreeMap::new();
     for directory in directories.iter().rev() {
         for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
@@ -33,7 +44,7 @@ fn find(directories: &[&Path]) -> Option<UefiImage> {
         .into_iter()
         .filter(|(name, _)| Path::new(name).extension().is_some_and(|extension| extension == "json"))
         .filter_map(|(_, path)| serde_json::from_str::<Descriptor>(&fs::read_to_string(path).ok()?).ok())
-        .filter_map(Descriptor::into_image)
+        .filter_map(|descriptor| descriptor.into_image(features))
         .find(|image| image.code.is_file() && image.variables_template.is_file())
 }
 
@@ -68,7 +79,7 @@ struct Target {
 }
 
 impl Descriptor {
-    fn into_image(self) -> Option<UefiImage> {
+    fn into_image(self, wanted: &[&str]) -> Option<UefiImage> {
         let q35 = |target: &Target| {
             target.architecture == "x86_64" && target.machines.iter().any(|name| name.starts_with("pc-q35-"))
         };
@@ -77,7 +88,9 @@ impl Descriptor {
         let fits = self.interface_types.iter().any(|kind| kind == "uefi")
             && split_flash
             && self.targets.iter().any(q35)
-            && !self.features.iter().any(|feature| UNWANTED_FEATURES.contains(&feature.as_str()));
+            && SECURITY_FEATURES
+                .iter()
+                .all(|feature| self.features.iter().any(|own| own == feature) == wanted.contains(feature));
         let raw = |image: Image| (image.format == "raw").then_some(image.filename);
         if !fits {
             return None;

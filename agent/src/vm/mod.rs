@@ -246,9 +246,11 @@ pub struct Guest {
     pub cd_drives: Vec<Option<PathBuf>>,
     /// Whether the boot disk is on SATA. Such a guest also has a USB tablet.
     pub emulated_devices: bool,
+    /// Whether the guest has Hyper-V enlightenments, its seed in a CD drive too and, with UEFI, Secure Boot.
+    pub windows: bool,
     /// Whether the guest boots only from its CD, with temporary UEFI variables.
     pub is_rescue: bool,
-    /// The NoCloud seed, read-only.
+    /// The seed, read-only.
     pub seed: PathBuf,
     /// Directory, for libvirt to write, of this guest's serial log (`serial.log`), serial socket (`serial.sock`) and
     /// firmware variables (`nvram.fd`). At most 95 bytes: a unix socket's path is short.
@@ -260,7 +262,7 @@ pub struct Guest {
 pub enum Firmware {
     /// SeaBIOS.
     Bios,
-    /// OVMF, without secure boot.
+    /// OVMF.
     Uefi,
 }
 

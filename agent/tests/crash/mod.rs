@@ -241,6 +241,7 @@ impl DesiredGuest {
             gpus: None,
             cd_drives: Vec::new(),
             emulated_devices: false,
+            windows: false,
             machine: "pc-q35-7.2".into(),
             cpu_model: "qemu64".into(),
             cpu_features: Vec::new(),

@@ -10,6 +10,7 @@ use crate::cluster;
 use crate::dry_run::{self, DryRun, DryRunReport, PlannedRequest, RightsQuery, Verdict, Write};
 use crate::fleet::{PlacementQuery, Placements};
 use crate::fleet_network::{self, FleetNetwork, NetworkPolicyChange};
+use crate::hardware::InitialPassword;
 use crate::installation::Installation;
 use crate::metrics::{self, InstanceMetricsList, MetricsHistory, Period};
 use crate::migration::{Drain, DrainFallback, MovePreview, MoveRequest};
@@ -143,6 +144,12 @@ impl Client {
     /// Reads the instance-id, firmware and UEFI variables of an instance.
     pub async fn guest_identity(&self, instance: &Urn) -> Result<GuestIdentity, ClientError> {
         let path = format!("/providers/{}/v1/{}/guest/identity", crate::console::PROVIDER, instance.path());
+        self.get_with_query(&path, &[("", ""); 0]).await
+    }
+
+    /// Reads the initial password of a Windows instance.
+    pub async fn initial_password(&self, instance: &Urn) -> Result<InitialPassword, ClientError> {
+        let path = format!("/providers/{}/v1/{}/guest/password", crate::console::PROVIDER, instance.path());
         self.get_with_query(&path, &[("", ""); 0]).await
     }
 

@@ -27,7 +27,7 @@ pub struct Launch {
     pub sku: Option<String>,
     /// Zone; defaults to that of existing volumes, or else the region's first.
     pub zone: Option<String>,
-    /// `virtio`, or `compatible` for a system without virtio drivers; defaults to the profile of the source.
+    /// `virtio`, `compatible`, `windows` or `windows-virtio`; defaults to that of the source.
     #[schemars(with = "Option<String>")]
     pub hardware_profile: Option<HardwareProfile>,
     /// Size of a new boot volume in GB (GiB); defaults to the size that its image proposes, or else to that of its source.

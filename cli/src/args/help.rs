@@ -21,6 +21,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "restart",
             "ssh",
             "console",
+            "password",
             "logs",
             "top",
             "resize",

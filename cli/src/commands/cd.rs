@@ -18,7 +18,7 @@ pub(crate) enum Command {
     #[command(
         visible_alias = "insert",
         after_help = "\
-Example: rempart cd attach web-1 drivers
+Example: rempart cd attach web-1 tools
 
 The image replaces the current CD. An instance that has never had a CD gets its drive at the next start.
 To install a system from an ISO image: rempart run NAME --image IMAGE"
@@ -29,22 +29,38 @@ To install a system from an ISO image: rempart run NAME --image IMAGE"
         /// Name of the ISO image; the tenant's images take precedence over shared ones
         #[arg(value_parser = argument::target)]
         image: String,
+        /// Use the second drive, which holds drivers during an installation
+        #[arg(long)]
+        drivers: bool,
     },
     /// Empty the CD drive of an instance, even if its guest has locked the tray
     #[command(visible_alias = "detach", after_help = "Example: rempart cd eject web-1")]
-    Eject(InstanceArgs),
+    Eject {
+        #[command(flatten)]
+        instance: InstanceArgs,
+        /// Use the second drive, which holds drivers during an installation
+        #[arg(long)]
+        drivers: bool,
+    },
 }
 
 pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
-    let (Command::Attach { instance: args, .. } | Command::Eject(args)) = command;
+    let (Command::Attach { instance: args, drivers, .. } | Command::Eject { instance: args, drivers }) =
+        command;
     let instance = session.urn(Kind::Instance, &args.instance)?;
+    let cd = if *drivers { "driver CD" } else { "CD" };
     let (request, outcome) = match command {
         Command::Attach { image, .. } => {
             let mut attach = AttachCd::default();
+            attach.drivers = *drivers;
             attach.image = image_name(session, &instance, Some(image)).await?.unwrap_or_default();
-            (Workflow::AttachCd(attach), format!("has the CD {image}"))
+            (Workflow::AttachCd(attach), format!("has the {cd} {image}"))
         }
-        Command::Eject(_) => (Workflow::EjectCd(EjectCd::default()), "has no CD".to_owned()),
+        Command::Eject { .. } => {
+            let mut eject = EjectCd::default();
+            eject.drivers = *drivers;
+            (Workflow::EjectCd(eject), format!("has no {cd}"))
+        }
     };
     if args.dry_run.dry_run {
         return workflow::print_plan(session, &workflow::plan(session, &instance, &request).await?);

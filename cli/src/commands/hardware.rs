@@ -20,12 +20,12 @@ use crate::plumbing::{argument, workflow};
 Example: rempart set-hardware app-1 --profile virtio --restart
 
 Install the drivers for the new devices first. If the guest does not boot, switch back. A running guest gets
-the devices at its next start.")]
+the devices at its next start. A Windows instance switches between windows and windows-virtio.")]
 pub(crate) struct SetHardware {
     /// Name of the instance
     #[arg(value_parser = argument::target)]
     name: String,
-    /// Hardware profile; compatible has a SATA boot disk and e1000e NICs
+    /// Hardware profile; compatible and windows have a SATA boot disk and e1000e NICs
     #[arg(long, value_parser = argument::hardware_profile())]
     profile: HardwareProfile,
     /// Restart the instance now, or start it if it is off

@@ -172,6 +172,10 @@ pub(crate) async fn run(session: &Session<'_>, run: &Run, files: GuestFiles) -> 
             view.extensions.as_ref().and_then(|all| all.get(CD)).is_some_and(|image| !image.is_empty());
         session.screen.note(&match has_cd {
             true => installation_hint(&run.name),
+            false if view.extensions.as_ref().is_some_and(|all| HardwareProfile::of(all).is_windows()) => format!(
+                "The instance is running. Log in on the graphical console: rempart web. Its initial password: rempart password {}",
+                run.name
+            ),
             false => login_hint(&run.name, &view.spec, run.source.image.is_some()),
         });
     }

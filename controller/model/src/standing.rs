@@ -166,11 +166,15 @@ pub fn limit_seconds(state: &State, object: &Object, step: Step) -> u64 {
         }
         _ => 0,
     };
-    info.limit_s + bytes.div_ceil(1 << 30) * info.per_gib_s
+    let shutdown_s = match step {
+        Step::StoppingGuest | Step::RestartingGuest | Step::ChangingGuest => object.extra_shutdown_seconds(),
+        _ => 0,
+    };
+    info.limit_s + shutdown_s + bytes.div_ceil(1 << 30) * info.per_gib_s
 }
 
 fn cd_bytes(instance: &Object) -> u64 {
-    instance.loaded_cd().map_or(0, |cd| cd.size_bytes)
+    instance.loaded_cds().into_iter().flatten().map(|cd| cd.size_bytes).sum()
 }
 
 fn content_bytes(volume: &VolumeDetail) -> u64 {

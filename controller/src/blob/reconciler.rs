@@ -46,7 +46,9 @@ pub(super) fn blobs_of(object: &Object) -> impl Iterator<Item = &BlobSpec> {
         },
         _ => None,
     };
-    content.into_iter().chain(object.rescue().map(|rescue| &*rescue.content))
+    let drivers =
+        if let Detail::Instance(instance) = &object.detail { instance.driver_cd.as_deref() } else { None };
+    content.into_iter().chain(drivers).chain(object.rescue().map(|rescue| &*rescue.content))
 }
 
 /// Blobs State refers to.

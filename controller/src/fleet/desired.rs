@@ -209,7 +209,7 @@ fn compile<'a>(
             None => sent.forget(&object.urn),
             Some(DesiredObject::Instance(instance)) if object.manager().is_some() => {
                 let service = services::desired(fleet, state, &object)?;
-                let instance = Instance { service, ..wire::instance(*instance) };
+                let instance = Instance { service, ..wire::instance(*instance, &fleet.inner.sealer) };
                 desired
                     .instances
                     .extend(Some(instance).filter(|new| sent.changed(&object.urn, &new.encode_to_vec())));
@@ -235,9 +235,10 @@ pub(super) fn push_object(
                 .extend(Some(wire::volume(volume, key)).filter(|new| is_new(&new.encode_to_vec())));
         }
         Some(DesiredObject::Instance(instance)) => {
-            message
-                .instances
-                .extend(Some(wire::instance(*instance)).filter(|new| is_new(&new.encode_to_vec())));
+            message.instances.extend(
+                Some(wire::instance(*instance, &fleet.inner.sealer))
+                    .filter(|new| is_new(&new.encode_to_vec())),
+            );
         }
         None => {}
     }

@@ -6,24 +6,30 @@ mod pools;
 pub(super) use gpus::gpus;
 pub(super) use pools::{last_known_pools, pools};
 
+mod instance;
+
 use std::collections::BTreeMap;
 
+use rempart_api::StringMap;
 use rempart_api::fleet::{
     Acceleration, DiskUsage, GuestHardware, HostNetwork, HostReport, HypervisorHealth, LastDesired, LastDisk,
     LastInstance, LastObject, LastVolume, Leftover, LeftoverPart, UnexpectedDomain, Virtualization,
     VolumePool,
 };
 use rempart_api::gpu::InstanceGpus;
+use rempart_api::hardware::HardwareProfile;
 use rempart_api::storage::{BlobFormat, BlobSpec, BootMode};
 use rempart_api::{Reference, Timestamp};
 use rempart_model::{
-    DesiredInstance, DesiredNic, DesiredSnapshot, DesiredVolume, Failure, InstanceReport, InventoryItem,
-    InventoryKind, MovedVolume, ObjectReport, OffCause, OrphanAction, ResourceOrigin, SnapshotsReport,
-    TakenSnapshot, VolumeReport, is_epoch_of_a_move,
+    DesiredSnapshot, DesiredVolume, Failure, InstanceReport, InventoryItem, InventoryKind, MovedVolume,
+    ObjectReport, OffCause, OrphanAction, ResourceOrigin, SnapshotsReport, TakenSnapshot, VolumeReport,
+    is_epoch_of_a_move,
 };
 use rempart_proto::agent::v1 as proto;
 use tonic::Status;
 use uuid::Uuid;
+
+pub(super) use instance::instance;
 
 /// Converts a Hello into a host report. While the hypervisor does not respond, the host cannot report its capabilities, and the
 /// `known` ones are kept.
@@ -41,7 +47,7 @@ pub(super) fn host_report(hello: &proto::Hello, known: &Virtualization) -> Resul
         hypervisor: health(hypervisor),
         unexpected_domains: Vec::new(),
         leftovers: Vec::new(),
-        emulated_leftovers: Vec::new(),
+        leftover_profiles: Default::default(),
         disk: hello.disk.as_ref().map(disk_usage),
         network: hello.underlay.as_ref().map(network).transpose()?,
         pools: Vec::new(),
@@ -114,13 +120,14 @@ pub(super) fn unexpected(unexpected: &proto::UnexpectedDomains) -> Vec<Unexpecte
     unexpected.domains.iter().take(100).map(domain).collect()
 }
 
-/// Returns the uids of the orphans that have emulated devices.
-pub(super) fn emulated_orphans(orphans: &proto::Orphans) -> Vec<Uuid> {
-    let uid = |left: &proto::Orphan| {
-        left.instance.as_ref()?.hardware.as_ref().filter(|hardware| hardware.emulated_devices)?;
-        Uuid::parse_str(&left.uid).ok()
+/// Returns the hardware profiles of the orphans that do not have the default one.
+pub(super) fn orphan_profiles(orphans: &proto::Orphans) -> StringMap {
+    let entry = |left: &proto::Orphan| {
+        let (uid, hardware) = (Uuid::parse_str(&left.uid).ok()?, left.instance.as_ref()?.hardware.as_ref()?);
+        let profile = HardwareProfile::new(hardware.windows, hardware.emulated_devices);
+        (profile != HardwareProfile::default()).then(|| (uid.to_string(), profile.name().to_owned()))
     };
-    orphans.orphans.iter().filter_map(uid).take(100).collect()
+    orphans.orphans.iter().filter_map(entry).take(100).collect()
 }
 
 /// Converts orphans, skipping those without a valid uid and truncating text before it is stored.
@@ -319,75 +326,6 @@ fn snapshot(snapshot: DesiredSnapshot) -> proto::Snapshot {
         taken: snapshot.taken,
         quiesce: snapshot.quiesce,
         track_changes: snapshot.track_changes,
-    }
-}
-
-pub(super) fn instance(instance: DesiredInstance) -> proto::Instance {
-    let hardware = instance.hardware;
-    proto::Instance {
-        uid: instance.uid.to_string(),
-        generation: instance.generation,
-        epoch: instance.epoch,
-        presence: presence(instance.present),
-        hardware: Some(proto::Hardware {
-            machine: hardware.machine.name().to_owned(),
-            cpu_model: hardware.cpu_model.name().to_owned(),
-            cpu_features: hardware.cpu_features.names().map(str::to_owned).collect(),
-            firmware: firmware(hardware.firmware).into(),
-            vcpus: hardware.vcpus,
-            memory_mib: hardware.memory_mib,
-            disks: hardware
-                .disks
-                .into_iter()
-                .map(|disk| proto::Disk {
-                    volume_uid: disk.volume.to_string(),
-                    slot: disk.slot,
-                    serial: disk.serial(),
-                })
-                .collect(),
-            nics: instance.nics.iter().map(nic).collect(),
-            emulated_devices: instance.emulated_devices,
-            cd_drives: instance
-                .cd_drives
-                .iter()
-                .map(|cd| proto::CdDrive { image: cd.as_deref().map(blob) })
-                .collect(),
-            gpus: hardware.gpus.map(|gpus| proto::GuestGpus { model: gpus.model, count: gpus.count }),
-        }),
-        seed: Some(proto::Seed {
-            instance_id: instance.instance_id,
-            hostname: instance.hostname,
-            ssh_keys: instance.ssh_keys,
-            user_data: instance.user_data,
-            nics: instance.nics.iter().map(seed_nic).collect(),
-        }),
-        power: Some(proto::Power {
-            on: instance.power.on,
-            generation: instance.power.generation,
-            restart: instance.power.restart,
-        }),
-        request_id: uid_or_empty(instance.request_id),
-        origin: Some(origin(&instance.origin)),
-        rescue: instance.rescue_keys.map(|ssh_keys| proto::Rescue { ssh_keys }),
-        keep_seed: instance.keep_seed,
-        fails_over: instance.fails_over,
-        uefi_variables: instance.uefi_variables,
-        service: None,
-    }
-}
-
-fn seed_nic(nic: &DesiredNic) -> proto::SeedNic {
-    let (ipv4, ipv6) = nic.versions;
-    proto::SeedNic { mac: nic.mac.to_string(), ipv4, ipv6 }
-}
-
-fn nic(nic: &DesiredNic) -> proto::Nic {
-    proto::Nic {
-        uid: nic.uid.to_string(),
-        mac: nic.mac.to_string(),
-        slot: nic.slot,
-        network_uid: nic.network.to_string(),
-        mtu: nic.mtu,
     }
 }
 

@@ -5,6 +5,7 @@
 //!   GET  .../instances/N/serial          WebSocket; the console's token in Sec-WebSocket-Protocol (or ?token=)
 //!   GET  .../instances/N/serial/log      text/plain
 //!   GET  .../instances/N/guest/identity  200 {instanceId, firmware, uefiVariables}
+//!   GET  .../instances/N/guest/password  200 {password}
 //! ```
 //!
 //! A refusal is a problem response sent before the WebSocket upgrade; an open console ends with a close frame that has a code
@@ -41,6 +42,8 @@ pub(super) const LOG: &str =
     "/providers/rempart.console/v1/tenants/{tenant}/workspaces/{workspace}/instances/{instance}/serial/log";
 /// Path of the guest's identity.
 pub(super) const IDENTITY: &str = "/providers/rempart.console/v1/tenants/{tenant}/workspaces/{workspace}/instances/{instance}/guest/identity";
+/// Path of a Windows guest's initial password.
+pub(super) const PASSWORD: &str = "/providers/rempart.console/v1/tenants/{tenant}/workspaces/{workspace}/instances/{instance}/guest/password";
 
 /// Interval between pings to the client.
 const PING_INTERVAL: Duration = Duration::from_secs(20);
@@ -70,6 +73,12 @@ pub(super) async fn read_identity(context: RequestContext, mut request: HttpRequ
     let caller = caller(&context, request.headers()).await?;
     let identity = context.settings.consoles.identity(caller, &urn).await?;
     Ok(uncached(identity))
+}
+
+pub(super) async fn read_password(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let (urn, _) = target(&mut request).await?;
+    let caller = caller(&context, request.headers()).await?;
+    Ok(uncached(context.settings.service.initial_password(context.id, caller, &urn).await?))
 }
 
 pub(super) async fn create_token(context: RequestContext, mut request: HttpRequest) -> HttpResult {

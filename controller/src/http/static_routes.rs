@@ -40,6 +40,8 @@ pub(super) enum Access {
     ConsoleToken,
     /// Callers who may stop and start the instance in the path.
     Power,
+    /// Callers who may change the instance in the path.
+    Writers,
     /// Callers who may create the snapshot or image in the path, or a snapshot in the workspace of the volume in the path.
     Copy,
     /// Callers who may read the resources named in the path or the query.
@@ -108,6 +110,7 @@ pub(super) static TABLE: LazyLock<Vec<StaticRoute>> = LazyLock::new(|| {
         at(console::CONSOLE).post(Power, console::create_token).get(ConsoleToken, console::open),
         at(console::LOG).get(Power, console::read_log),
         at(console::IDENTITY).get(Power, console::read_identity),
+        at(console::PASSWORD).get(Access::Writers, console::read_password),
         at(download::DISK).get(Copy, download::read),
         at(download::IMAGE).get(Copy, download::read_file),
         at(download::VOLUME).get(Copy, download::read_file),

@@ -1,6 +1,6 @@
 //! Sealing: secrets in files, the log, rows and backups are encrypted, and useless without `root.key`.
 //!
-//! Seven keys are derived from the root key, one per use: files, secrets, the nonces of secrets, marks (MACs), ACME accounts, volumes, and their
+//! A separate key is derived from the root key for each use, such as files, secrets, marks (MACs), volumes, and their
 //! backups. A secret's nonce is derived from its name and text, so sealing is deterministic and a repeated PUT changes nothing. A
 //! secret does not open under another name.
 //!
@@ -8,6 +8,7 @@
 //! earlier), and text that fails to open is never shown.
 
 pub(super) mod certificates;
+mod guests;
 
 use std::borrow::Cow;
 
@@ -42,6 +43,7 @@ pub struct Sealer {
     backups: hmac::Key,
     volumes: hmac::Key,
     acme_accounts: hmac::Key,
+    passwords: hmac::Key,
 }
 
 impl std::fmt::Debug for Sealer {
@@ -93,6 +95,7 @@ impl Sealer {
                 backups,
                 volumes,
                 acme_accounts: hmac::Key::new(hmac::HMAC_SHA256, &derived("ACME accounts")?),
+                passwords: hmac::Key::new(hmac::HMAC_SHA256, &derived("initial passwords")?),
             })
         };
         keys().ok_or_else(|| "cannot derive keys from the root key".to_owned())

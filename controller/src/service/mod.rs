@@ -22,6 +22,7 @@ mod logins;
 mod network_gauges;
 mod orphans;
 mod outage;
+mod password;
 mod pressure;
 mod progress;
 mod reading;

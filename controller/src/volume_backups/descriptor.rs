@@ -1,5 +1,6 @@
 //! Describes a backup to hosts: its repositories, with their locations and keys.
 
+use rempart_api::hardware::HardwareProfile;
 use rempart_api::storage::BootMode;
 use rempart_api::{Kind, Urn};
 use rempart_model::{
@@ -42,6 +43,12 @@ impl<'a> BackupDescriptor<'a> {
             BackupTask::Store => (self.detail.generation, self.record()?),
             _ => (self.detail.stored_generation(), String::new()),
         };
+        let profile = self
+            .detail
+            .settings
+            .as_ref()
+            .map(|all| HardwareProfile::of(&all.metadata.extensions))
+            .unwrap_or_default();
         Ok(wire::Task {
             backup_uid: self.backup.uid.to_string(),
             work: work.into(),
@@ -55,6 +62,8 @@ impl<'a> BackupDescriptor<'a> {
                 vcpus: instance.vcpus,
                 memory_mib: instance.memory_mib,
                 uefi: instance.boot == BootMode::Uefi,
+                emulated_devices: profile.has_emulated_devices(),
+                windows: profile.is_windows(),
             }),
         })
     }

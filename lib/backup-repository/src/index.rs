@@ -72,6 +72,12 @@ pub struct InstanceConfig {
     pub memory_mib: u64,
     /// True if the instance boots with UEFI rather than BIOS.
     pub uefi: bool,
+    /// Whether the boot disk is on SATA and the NICs are e1000e.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub emulated_devices: bool,
+    /// Whether the instance has a hardware profile for Windows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub windows: bool,
     /// The instance's volumes, boot volume first. Each has a backup from the same point in time.
     pub volumes: Vec<Uuid>,
 }

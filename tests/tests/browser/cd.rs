@@ -1,5 +1,5 @@
 //! A user uploads an ISO image, starts its installer, ejects and attaches the CD, enters and leaves rescue mode,
-//! and changes the hardware profile.
+//! changes the hardware profile, and creates a Windows instance.
 
 use rempart_api::{Kind, Urn};
 use rempart_tests::{Lab, built_iso, instance};
@@ -75,4 +75,39 @@ async fn an_uploaded_iso_boots_on_the_screen_and_can_be_ejected() {
     fixture.confirm("Save").await;
     browser.sees("/dev/disk/by-id/virtio-").await;
     browser.sees("Virtio (fastest)").await;
+
+    windows_instance_has_a_password_and_a_driver_cd(&fixture).await;
+}
+
+/// Leaves the instance running: its guest does not boot, so a shutdown would take the full five minutes.
+async fn windows_instance_has_a_password_and_a_driver_cd(fixture: &Fixture) {
+    let browser = &fixture.browser;
+    fixture.go("/t/acme/w/w/new-instance").await;
+    browser.fill("Name", "win").await;
+    browser.fill("Boot from", "Install from an ISO").await;
+    browser.fill("Hardware", "Windows (SATA").await;
+    browser.fill("Network", "No network").await;
+    browser.sees("You choose your password in the Windows installer").await;
+    browser.click("Create").await;
+    browser.sees("Attach driver CD").await;
+
+    fixture.go("/t/acme/w/w/instances/win").await;
+    browser.click("Show initial password").await;
+    browser.wait_until("the password", "return !!document.querySelector('.connect code')?.textContent").await;
+    browser.click("Hide initial password").await;
+    browser.wait_until("no password", "return !document.querySelector('.connect code')").await;
+
+    browser.click("Attach driver CD").await;
+    browser.sees("ISO image").await;
+    fixture.confirm("Attach").await;
+    browser.click("Eject driver CD").await;
+    browser.sees("The CD installer will be ejected").await;
+    fixture.confirm("Eject driver CD").await;
+    browser.sees("Attach driver CD").await;
+    browser.sees("Eject CD").await;
+
+    browser.click("Change hardware").await;
+    let offers_pair = "const options = [...document.querySelectorAll('dialog[open] option')];
+        return options.map((option) => option.value).join() === 'windows,windows-virtio'";
+    browser.wait_until("only the Windows profiles", offers_pair).await;
 }

@@ -114,7 +114,10 @@ fn class(operation: &Operation) -> Option<AccessClass> {
             "rempart.console",
             true,
             "instances",
-            "{instance}/{kind}" | "{instance}/serial/log" | "{instance}/guest/identity",
+            "{instance}/{kind}"
+            | "{instance}/serial/log"
+            | "{instance}/guest/identity"
+            | "{instance}/guest/password",
         ) => AccessClass::Power,
         ("rempart.catalogue", false, "models", "") if operation.method == "get" => AccessClass::Authenticated,
         ("rempart.catalogue", false, "models", "" | "/content") => AccessClass::Operators,

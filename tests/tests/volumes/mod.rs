@@ -16,6 +16,7 @@ mod quiesce;
 mod random_operations;
 mod rescue;
 mod tracking;
+mod windows;
 
 use std::io::Write as _;
 use std::net::Shutdown;

@@ -167,8 +167,14 @@ export const en = {
   volumeLocked: "locked",
   protectedFromDeletion: "protected",
   hardware: "Hardware",
-  hardwareProfiles: { virtio: "Virtio (fastest)", compatible: "Compatible (SATA, e1000e)" },
-  hardwareHint: "Choose Compatible for a system without virtio drivers. Data volumes always use virtio.",
+  hardwareProfiles: {
+    virtio: "Virtio (fastest)",
+    compatible: "Compatible (SATA, e1000e)",
+    windows: "Windows (SATA, e1000e)",
+    "windows-virtio": "Windows (virtio drivers installed)",
+  },
+  hardwareHint:
+    "Windows needs a Windows profile. Choose Compatible for another system without virtio drivers. Data volumes always use virtio.",
   failoverPriority: "Failover priority",
   failoverPriorities: { default: "default", high: "high", normal: "normal", low: "low", off: "off" },
   plannedChanges: "Planned changes",

@@ -172,8 +172,14 @@ export const fr: typeof en = {
   volumeLocked: "verrouillé",
   protectedFromDeletion: "protection activée",
   hardware: "Matériel",
-  hardwareProfiles: { virtio: "Virtio (le plus rapide)", compatible: "Compatible (SATA, e1000e)" },
-  hardwareHint: "Choisissez Compatible pour un système sans pilotes virtio. Les volumes de données restent en virtio.",
+  hardwareProfiles: {
+    virtio: "Virtio (le plus rapide)",
+    compatible: "Compatible (SATA, e1000e)",
+    windows: "Windows (SATA, e1000e)",
+    "windows-virtio": "Windows (pilotes virtio installés)",
+  },
+  hardwareHint:
+    "Windows nécessite un profil Windows. Choisissez Compatible pour tout autre système sans pilotes virtio. Les volumes de données restent en virtio.",
   failoverPriority: "Priorité de basculement",
   failoverPriorities: { default: "par défaut", high: "haute", normal: "normale", low: "basse", off: "aucun basculement" },
   plannedChanges: "Modifications prévues",

@@ -48,6 +48,7 @@ fn valid_message() -> wire::Desired {
                 gpus: None,
                 cd_drives: Vec::new(),
                 emulated_devices: false,
+                windows: false,
                 machine: "pc-q35-7.2".into(),
                 cpu_model: "Nehalem".into(),
                 cpu_features: Vec::new(),

@@ -63,6 +63,7 @@ fn hostile_string_cannot_inject_keys() {
             ssh_keys: vec![hostile.into(), "ssh-ed25519 AAAA me".into()],
             user_data: hostile.into(),
             nics: Vec::new(),
+            admin_password: None,
         });
     }
 }
@@ -75,6 +76,7 @@ fn largest_seed_fits_with_any_escaping() {
         ssh_keys: vec!["\u{fffe}".repeat(MAX_SSH_KEY_CHARACTERS); MAX_SSH_KEYS],
         user_data: "u".repeat(MAX_USER_DATA_BYTES),
         nics: Vec::new(),
+        admin_password: None,
     });
 }
 
@@ -144,6 +146,7 @@ fn instance_id_change_is_distinguished_from_other_changes() {
         user_data: user_data.into(),
         ssh_keys: Vec::new(),
         nics: Vec::new(),
+        admin_password: None,
     };
     assert!(!has_other_instance_id(&path, &seed("a", "")), "there is none yet");
     write(&path, &seed("a-1", "")).unwrap();
@@ -151,4 +154,33 @@ fn instance_id_change_is_distinguished_from_other_changes() {
     for other in ["a", "a-2", "a-10"] {
         assert!(has_other_instance_id(&path, &seed(other, "")), "{other}");
     }
+}
+
+#[test]
+fn config_drive_has_the_password_and_keeps_text_as_text() {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, text) = (directory.path().join("seed.img"), HOSTILE.concat());
+    let rescue = Seed {
+        instance_id: "i-1".into(),
+        hostname: "win".into(),
+        ssh_keys: vec![text.clone()],
+        ..Seed::default()
+    };
+    let seed = Seed {
+        user_data: "\u{feff}#ps1\r\n".into(),
+        admin_password: Some("secret".into()),
+        ..rescue.clone()
+    };
+    write(&path, &seed).unwrap();
+    let mut extract = std::process::Command::new("osirrox");
+    extract.args(["-indev", "seed.img", "-extract", "/openstack/latest", "latest"]).current_dir(&directory);
+    crate::disk::scratch::run(&mut extract).unwrap();
+    let read = |name| std::fs::read(directory.path().join("latest").join(name)).unwrap();
+    assert_eq!(
+        serde_json::from_slice::<Value>(&read("meta_data.json")).unwrap(),
+        json!({"uuid": "i-1", "hostname": "win", "public_keys": {"0": text}, "admin_pass": "secret"})
+    );
+    assert_eq!(read("user_data"), b"#ps1\r\n");
+    assert_eq!(read_fingerprint(&path), Some(fingerprint(&seed)));
+    assert!(!has_other_instance_id(&path, &rescue) && has_other_instance_id(&path, &Seed::default()));
 }

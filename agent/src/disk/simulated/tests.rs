@@ -14,6 +14,7 @@ const MIB: u64 = 1 << 20;
 fn seed(hostname: &str) -> Seed {
     Seed {
         nics: Vec::new(),
+        admin_password: None,
         instance_id: "i".into(),
         hostname: hostname.into(),
         user_data: String::new(),

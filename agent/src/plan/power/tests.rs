@@ -28,6 +28,7 @@ fn check(situation: PowerScenario, expected: &str) {
         record: situation.record.as_ref(),
         running: situation.running,
         paused: situation.paused,
+        windows: false,
         off_cause: situation.off_cause,
         boot_id: "now",
         pressed: situation.pressed_s.map(|(first, last)| {
@@ -158,4 +159,27 @@ fn start_does_not_overtake_a_stop() {
         situation(again, done(1, PowerStep::Stopping, "now"), false),
         "Starting start Started resume Settled",
     );
+}
+
+#[test]
+fn windows_is_powered_off_only_after_five_minutes() {
+    let record = done(2, PowerStep::Stopping, "now");
+    for (seconds, expected) in [(299, vec![]), (300, vec![PowerMove::PowerOff])] {
+        let input = PowerInput {
+            desired: Power { on: false, generation: 2, restart: false },
+            incarnation: 1,
+            record: record.as_ref(),
+            running: true,
+            paused: false,
+            windows: true,
+            off_cause: None,
+            boot_id: "now",
+            pressed: Some(ButtonPress {
+                generation: 2,
+                ago: Duration::from_secs(seconds),
+                last_ago: Duration::ZERO,
+            }),
+        };
+        assert_eq!(plan(input).moves, expected);
+    }
 }

@@ -3,6 +3,7 @@
 use super::disks::Boot;
 use super::domain::Empty;
 use super::{DefinitionError, print, writable_path};
+use crate::desired::MAX_CD_DRIVES;
 use serde::Serialize;
 use std::path::Path;
 
@@ -24,7 +25,8 @@ pub(super) struct CdDrive<'a> {
     target: Target,
     readonly: Empty,
     serial: String,
-    boot: Boot,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    boot: Option<Boot>,
 }
 
 #[derive(Debug, Serialize)]
@@ -55,6 +57,15 @@ pub fn write_cd_drive(drive: u8, image: Option<&Path>) -> Result<String, Definit
     print(&cd_drive(drive, image, false)?)
 }
 
+/// Returns the drive from which Windows reads its seed without virtio drivers. Its serial keeps it apart from the tenant's drives.
+pub(super) fn config_drive(seed: &Path) -> Result<CdDrive<'_>, DefinitionError> {
+    Ok(CdDrive {
+        serial: "rempart-config".to_owned(),
+        boot: None,
+        ..cd_drive(MAX_CD_DRIVES, Some(seed), false)?
+    })
+}
+
 pub(super) fn cd_drive(
     drive: u8,
     image: Option<&Path>,
@@ -69,6 +80,6 @@ pub(super) fn cd_drive(
         readonly: Empty {},
         serial: if is_rescue { RESCUE_SERIAL.to_owned() } else { format!("{SERIAL_PREFIX}{drive}") },
         // Except in rescue mode, the boot volume comes first. While it is blank, the firmware goes on to the installer.
-        boot: Boot { order: 2 + u32::from(drive) },
+        boot: Some(Boot { order: 2 + u32::from(drive) }),
     })
 }

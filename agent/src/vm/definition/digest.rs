@@ -30,6 +30,7 @@ impl Guest {
             gpus,
             cd_drives,
             emulated_devices,
+            windows,
             is_rescue,
             seed,
             run_dir,
@@ -79,6 +80,9 @@ impl Guest {
         if *emulated_devices {
             fields.text("emulated devices");
         }
+        if *windows {
+            fields.text("Windows");
+        }
         if *is_rescue {
             fields.text("rescue");
         }
@@ -89,7 +93,8 @@ impl Guest {
 impl DefinitionFacts {
     /// Returns the fingerprint of the host's contribution to a definition.
     pub fn digest(&self) -> String {
-        let Self { acceleration, uefi } = self;
+        // Both firmwares come from one package. Hashing the second one would redefine the guests of earlier releases.
+        let Self { acceleration, uefi, secure_uefi: _ } = self;
         let mut fields = FieldHasher::default();
         fields.number(match acceleration {
             Acceleration::Kvm => 0,

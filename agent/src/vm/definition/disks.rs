@@ -45,7 +45,7 @@ impl Disk<'_> {
         Self {
             target: DiskTarget { bus: "sata", ..self.target },
             alias: Some(Alias { name: format!("{SATA_ALIAS_PREFIX}{slot}") }),
-            address: DiskAddress::Sata { kind: "drive", port: MAX_CD_DRIVES },
+            address: DiskAddress::Sata { kind: "drive", port: MAX_CD_DRIVES + 1 },
             ..self
         }
     }
@@ -65,7 +65,7 @@ enum DiskAddress {
         #[serde(rename = "@type")]
         kind: &'static str,
         #[serde(rename = "@unit")]
-        port: usize,
+        port: u8,
     },
 }
 

@@ -5,6 +5,7 @@
 
 use super::devices::Devices;
 use super::gpus::{AddressWidth, QemuArguments};
+use super::windows::Enlightenments;
 use serde::Serialize;
 
 /// Namespace of our element in a domain's `<metadata>`.
@@ -119,6 +120,10 @@ pub(super) struct Features {
     pub(super) acpi: Empty,
     pub(super) apic: Empty,
     pub(super) vmport: State,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) smm: Option<State>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) hyperv: Option<Enlightenments>,
 }
 
 #[derive(Debug, Serialize)]

@@ -111,6 +111,7 @@ pub(super) fn guest(firmware: Firmware) -> Guest {
         gpus: Vec::new(),
         cd_drives: Vec::new(),
         emulated_devices: false,
+        windows: false,
         is_rescue: false,
         seed: "/var/lib/rempart/seeds/a.img".into(),
         run_dir: "/run/rempart/guests/a".into(),
@@ -122,7 +123,11 @@ pub(super) fn facts() -> DefinitionFacts {
         code: "/usr/share/OVMF/OVMF_CODE_4M.fd".into(),
         variables_template: "/usr/share/OVMF/OVMF_VARS_4M.fd".into(),
     };
-    DefinitionFacts { acceleration: Acceleration::Emulation, uefi: Some(uefi) }
+    DefinitionFacts {
+        acceleration: Acceleration::Emulation,
+        secure_uefi: Some(UefiImage { code: "/secure.fd".into(), ..uefi.clone() }),
+        uefi: Some(uefi),
+    }
 }
 
 fn golden(name: &str, written: &str, expected: &str) {
@@ -149,6 +154,22 @@ fn uefi_domain_matches_the_golden_file() {
     let kvm = DefinitionFacts { acceleration: Acceleration::Kvm, ..facts() };
     let xml = write(&guest(Firmware::Uefi), &kvm).unwrap();
     golden("domain-uefi.xml", &xml, include_str!("../testdata/domain-uefi.xml"));
+}
+
+#[test]
+fn windows_gets_secure_boot_and_is_enlightened_only_with_kvm() {
+    let windows = Guest { windows: true, cd_drives: vec![None; 2], ..guest(Firmware::Uefi) };
+    assert!(!write(&windows, &facts()).unwrap().contains("hyperv"));
+    let xml = write(&windows, &DefinitionFacts { acceleration: Acceleration::Kvm, ..facts() }).unwrap();
+    assert_eq!(parse(&xml).at("os/loader").text, "/secure.fd");
+    assert_eq!(parse(&xml).at("features/hyperv").children.len(), 9);
+    assert_eq!(
+        AttachedDevices::read(&xml).unwrap().cd_drives,
+        [None, None],
+        "the config drive is never ejected"
+    );
+    let without = DefinitionFacts { secure_uefi: None, ..facts() };
+    assert_eq!(write(&windows, &without), Err(DefinitionError::NoSecureBoot));
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn first_matching_descriptor_wins() {
     }
     fs::write(directory.join("01-broken.json"), "{").unwrap();
     fs::write(directory.join("02-notes.txt"), "").unwrap();
-    assert_eq!(find(&[directory]), Some(wanted));
+    assert_eq!(find(&[directory], &[]), Some(wanted));
 }
 
 #[test]
@@ -58,13 +58,32 @@ fn earlier_directory_shadows_equal_names() {
     let (etc, usr) = (root.path().join("etc"), root.path().join("usr"));
     descriptor(&usr, "60-plain", |_| {});
     let ours = descriptor(&etc, "60-plain", |_| {});
-    assert_eq!(find(&[&etc, &usr]), Some(ours));
+    assert_eq!(find(&[&etc, &usr], &[]), Some(ours));
     // An empty file masks a descriptor.
     fs::write(etc.join("60-plain.json"), "").unwrap();
-    assert_eq!(find(&[&etc, &usr]), None);
+    assert_eq!(find(&[&etc, &usr], &[]), None);
 }
 
 #[test]
 fn missing_directory_yields_no_firmware() {
-    assert_eq!(find(&[Path::new("/nonexistent")]), None);
+    assert_eq!(find(&[Path::new("/nonexistent")], &[]), None);
+}
+
+#[test]
+fn template_has_the_certificates_of_2011_and_2023() {
+    let mut store = Vec::new();
+    std::io::copy(&mut flate2::read::GzDecoder::new(SECURE_BOOT_TEMPLATE), &mut store).unwrap();
+    assert_eq!(store.len() as u64, SECURE_BOOT_TEMPLATE_BYTES);
+    let text = String::from_utf8_lossy(&store);
+    for name in [
+        "KEK CA 2011",
+        "Windows Production PCA 2011",
+        "Corporation UEFI CA 2011",
+        "KEK 2K CA 2023",
+        "Windows UEFI CA 2023",
+        "Microsoft UEFI CA 2023",
+        "Option ROM UEFI CA 2023",
+    ] {
+        assert!(text.contains(name), "{name}");
+    }
 }

@@ -95,7 +95,11 @@ impl LibvirtLink {
         Ok(CachedHost {
             survey,
             qemu_owner,
-            facts: DefinitionFacts { acceleration: verdict.acceleration, uefi },
+            facts: DefinitionFacts {
+                acceleration: verdict.acceleration,
+                uefi,
+                secure_uefi: firmware::secure_uefi_of_this_host(),
+            },
         })
     }
 

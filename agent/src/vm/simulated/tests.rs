@@ -6,6 +6,7 @@ fn guest(uuid: Uuid) -> Guest {
         gpus: Vec::new(),
         cd_drives: Vec::new(),
         emulated_devices: false,
+        windows: false,
         is_rescue: false,
         uuid,
         machine: "pc-q35-7.2".into(),

@@ -130,10 +130,7 @@ impl Exporter<'_> {
             vcpus,
             memory_gb,
             uefi: boot != "BIOS",
-            emulated_devices: view
-                .extensions
-                .as_ref()
-                .is_some_and(|all| HardwareProfile::of(all).has_emulated_devices()),
+            profile: view.extensions.as_ref().map(HardwareProfile::of).unwrap_or_default(),
             nvram: uefi_variables.as_ref().map(|file| self.directory.join(file)),
             disks: disks.collect(),
             nics: addresses.collect(),

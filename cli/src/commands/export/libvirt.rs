@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use rempart_api::hardware::HardwareProfile;
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -15,8 +16,7 @@ pub(super) struct VirtualHardware<'a> {
     pub(super) vcpus: u32,
     pub(super) memory_gb: u32,
     pub(super) uefi: bool,
-    /// Whether the boot disk is on SATA and the NICs are e1000e.
-    pub(super) emulated_devices: bool,
+    pub(super) profile: HardwareProfile,
     /// The file with its UEFI variable store.
     pub(super) nvram: Option<PathBuf>,
     /// Disk files in attachment order, each with its serial.
@@ -210,7 +210,7 @@ pub(super) fn domain(guest: &VirtualHardware<'_>) -> Result<String> {
             driver: Driver { name: "qemu", format: "qcow2", discard: "unmap" },
             source: File { path: writable(path)? },
             target: match position {
-                0 if guest.emulated_devices => Target { name: "sda".to_owned(), bus: "sata" },
+                0 if guest.profile.has_emulated_devices() => Target { name: "sda".to_owned(), bus: "sata" },
                 _ => Target { name: device(position), bus: "virtio" },
             },
             serial: serial.as_deref(),
@@ -221,7 +221,7 @@ pub(super) fn domain(guest: &VirtualHardware<'_>) -> Result<String> {
         kind: "network",
         mac: Mac { address },
         source: Network { name: "default" },
-        model: TypedElement { kind: if guest.emulated_devices { "e1000e" } else { "virtio" } },
+        model: TypedElement { kind: if guest.profile.has_emulated_devices() { "e1000e" } else { "virtio" } },
     });
     let document = Domain {
         kind: "kvm",
@@ -232,9 +232,12 @@ pub(super) fn domain(guest: &VirtualHardware<'_>) -> Result<String> {
         os: Os {
             firmware: guest.uefi.then_some("efi"),
             kind: OsType { architecture: "x86_64", machine: "q35", kind: "hvm" },
-            wanted: guest
-                .uefi
-                .then_some(Firmware { feature: Feature { enabled: "no", name: "secure-boot" } }),
+            wanted: guest.uefi.then_some(Firmware {
+                feature: Feature {
+                    enabled: if guest.profile.is_windows() { "yes" } else { "no" },
+                    name: "secure-boot",
+                },
+            }),
             nvram: guest.nvram.as_deref().map(writable).transpose()?.map(str::to_owned),
         },
         features: Features { acpi: Empty {}, apic: Empty {} },

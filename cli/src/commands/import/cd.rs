@@ -1,7 +1,7 @@
 //! The CDs of imported instances. A definition has only the name of the image, which the export need not contain.
 
 use rempart_api::Urn;
-use rempart_api::cd::{self, CD};
+use rempart_api::cd::{self, DRIVES};
 use serde_json::Value;
 
 use super::images::PlannedImage;
@@ -17,17 +17,18 @@ pub(super) enum ImportedCd {
     Lost(String),
 }
 
-/// Empties the drive if its ISO image is neither `planned` nor present, and removes it if the cluster has no CD drives.
+/// Empties a drive if its ISO image is neither `planned` nor present, and removes it if the cluster has no CD drives.
 pub(super) async fn fit(
     session: &Session<'_>,
     planned: &[PlannedImage],
     instance: &Urn,
+    drive: &str,
     body: &mut Value,
 ) -> Result<ImportedCd> {
-    let Some(value) = body["extensions"][CD].as_str() else { return Ok(ImportedCd::Kept(0)) };
+    let Some(value) = body["extensions"][drive].as_str() else { return Ok(ImportedCd::Kept(0)) };
     let image = cd::image(instance.tenant(), value);
     if !accepts_extensions(session, instance, ejected(body)).await? {
-        body["extensions"].as_object_mut().and_then(|all| all.remove(CD));
+        body["extensions"].as_object_mut().and_then(|all| all.remove(drive));
         return Ok(ImportedCd::Lost("its CD drive, which needs cluster version 6".to_owned()));
     }
     let Some(image) = image else { return Ok(ImportedCd::Kept(0)) };
@@ -45,15 +46,17 @@ pub(super) async fn fit(
         Err(failure) if failure.forbidden => "is not available to you",
         Err(failure) => return Err(failure),
     };
-    *body = ejected(body);
+    body["extensions"][drive] = "".into();
     Ok(ImportedCd::Lost(format!("its CD, because {} {cause}", full_name(&image))))
 }
 
-/// Returns `body` with an empty drive, if it has one.
+/// Returns `body` with its drives empty.
 pub(super) fn ejected(body: &Value) -> Value {
     let mut body = body.clone();
-    if let Some(image) = body.get_mut("extensions").and_then(|all| all.get_mut(CD)) {
-        *image = "".into();
+    for drive in DRIVES {
+        if let Some(image) = body.get_mut("extensions").and_then(|all| all.get_mut(drive)) {
+            *image = "".into();
+        }
     }
     body
 }

@@ -213,10 +213,14 @@ impl ImportPlan<'_> {
             None => None,
         };
         let mut losses = self.keep_identity(from, &urn, &mut body).await?;
-        match cd::fit(self.session, self.images, &urn, &mut body).await? {
-            cd::ImportedCd::Kept(0) => {}
-            cd::ImportedCd::Kept(size_gb) => self.needs.push((urn.clone(), Countable::StorageGb, size_gb)),
-            cd::ImportedCd::Lost(loss) => losses.push(loss),
+        for drive in rempart_api::cd::DRIVES {
+            match cd::fit(self.session, self.images, &urn, drive, &mut body).await? {
+                cd::ImportedCd::Kept(0) => {}
+                cd::ImportedCd::Kept(size_gb) => {
+                    self.needs.push((urn.clone(), Countable::StorageGb, size_gb))
+                }
+                cd::ImportedCd::Lost(loss) => losses.push(loss),
+            }
         }
         for loss in losses {
             self.print_line(&format!("{name} does not keep {loss}"))?;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use rempart_api::compute::InstanceStatus;
 use rempart_api::console::MAX_LOG_BYTES;
+use rempart_api::hardware::HardwareProfile;
 use rempart_api::rescue::RescueStatus;
 use rempart_api::{ResourceView, Urn};
 
@@ -94,6 +95,15 @@ pub(super) async fn find(
         let timed_out = last_output.elapsed() > SILENCE_TIMEOUT || start.elapsed() > OVERALL_TIMEOUT;
         if use_cached_keys(&file, awaited.as_deref(), timed_out)? {
             return Ok(file);
+        }
+        if !is_rescue && view.extensions.as_ref().is_some_and(|all| HardwareProfile::of(all).is_windows()) {
+            let message = format!(
+                "the SSH host keys of {} are unknown, because Windows does not print them",
+                full_name(instance)
+            );
+            return Err(Failure::failed(message).next(
+                "Use the graphical console (rempart web), or plain ssh if the guest runs an SSH server",
+            ));
         }
         if timed_out {
             let message = format!("{} has not printed its SSH host keys on its console", full_name(instance));

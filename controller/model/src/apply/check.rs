@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::backup::RESTORED_FROM;
-use rempart_api::cd::CD;
+use rempart_api::cd::DRIVES;
 use rempart_api::compute::PowerState;
 use rempart_api::failover::{FAILOVER, FailoverPriority};
 use rempart_api::fleet_network::SMTP;
@@ -96,7 +96,7 @@ impl Tx {
                 || copies && starts.contains(&key.as_str())
                 || identity.contains(&key.as_str())
                 || *key == FAILOVER && has_failover
-                || *key == CD && is_instance_at(ClusterVersion::WITH_CD_DRIVES)
+                || DRIVES.contains(&key.as_str()) && is_instance_at(ClusterVersion::WITH_CD_DRIVES)
                 || *key == PROFILE && is_instance_at(ClusterVersion::WITH_HARDWARE_PROFILES)
                 || *key == SMTP && has_smtp
                 || *key == DELETION_PROTECTION && self.can_be_protected(urn.kind())

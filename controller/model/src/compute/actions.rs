@@ -1,7 +1,5 @@
 //! Instance actions. They are accepted in any state and become desired state, which the host carries out when it can.
 
-use std::num::NonZeroU16;
-
 use rempart_api::action::InstanceAction;
 use rempart_api::compute::PowerState;
 use rempart_api::{ErrorCode, Kind, Phase, Urn};
@@ -92,8 +90,7 @@ impl Tx {
                 "the original cloud-init data of {name} is no longer known; set userData or sshKeys first"
             )));
         }
-        let times = instance.reinitialized.map_or(1, |times| times.get().saturating_add(1));
-        instance.reinitialized = NonZeroU16::new(times);
+        instance.renew_instance_id();
         instance.seed_unread = false;
         instance.changed_while_on |= instance.power_state == PowerState::On;
         self.advance_generation(object);

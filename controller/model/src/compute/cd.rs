@@ -1,4 +1,4 @@
-//! The CD drive of an instance (`docs/design/0056-cd-drives.md`).
+//! The CD drives of an instance (`docs/design/0056-cd-drives.md`).
 //!
 //! Invariant: an instance refers to the file of its CD, as a volume does to that of its image. Deleting or refreshing the image
 //! therefore never affects a start, a migration or a failover.
@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use rempart_api::Urn;
-use rempart_api::cd::{self, CD, MAX_SIZE_GB};
+use rempart_api::cd::{self, CD, DRIVER_CD, DRIVES, MAX_SIZE_GB};
 use rempart_api::storage::{BlobFormat, BlobSpec};
 
 use crate::core::conflicts::Operation;
@@ -18,48 +18,52 @@ use crate::core::state::{SHARED_TENANT, State};
 use crate::core::tx::Tx;
 
 impl Object {
-    /// Returns the file that an instance's host needs for the CD drive.
-    pub(crate) fn loaded_cd(&self) -> Option<&BlobSpec> {
-        if let Detail::Instance(instance) = &self.detail {
-            instance.loaded_cd().map(Arc::as_ref)
-        } else {
-            None
+    /// Returns the file in each drive that an instance's guest has; `None` for an empty one.
+    pub(crate) fn loaded_cds(&self) -> Vec<Option<&Arc<BlobSpec>>> {
+        if let Some(rescue) = self.rescue() {
+            return vec![Some(&rescue.content)];
         }
+        // Drives cannot be hot-plugged, and Windows Setup asks for drivers while it runs.
+        let has_both = self.profile().is_windows() || self.extensions.contains_key(DRIVER_CD);
+        let count = if has_both { DRIVES.len() } else { self.extensions.contains_key(CD).into() };
+        DRIVES[..count].iter().map(|drive| self.cd(drive)).collect()
     }
 
-    /// Returns the file of an instance's own CD.
-    pub(crate) fn cd(&self) -> Option<&BlobSpec> {
-        if let Detail::Instance(instance) = &self.detail { instance.cd.as_deref() } else { None }
+    /// Returns the file of the instance's own CD in one of [`DRIVES`].
+    pub(crate) fn cd(&self, drive: &str) -> Option<&Arc<BlobSpec>> {
+        let Detail::Instance(instance) = &self.detail else { return None };
+        if drive == DRIVER_CD { &instance.driver_cd } else { &instance.cd }.as_ref()
     }
 }
 
 impl Tx {
     /// Loads the CD that the PUT of an instance names. Returns whether the drive has changed.
-    pub(super) fn admit_cd(&self, object: &mut Object) -> Result<bool, Refusal> {
-        let (old, value) = (self.state.get(&object.urn), object.extensions.get(CD));
-        if value == old.and_then(|old| old.extensions.get(CD)) {
+    pub(super) fn admit_cd(&self, object: &mut Object, drive: &str) -> Result<bool, Refusal> {
+        let (old, value) = (self.state.get(&object.urn), object.extensions.get(drive));
+        if value == old.and_then(|old| old.extensions.get(drive)) {
             return Ok(false);
         }
         let named = value.filter(|value| !value.is_empty());
         let content =
-            named.map(|value| self.state.cd_content(&self.actor, &object.urn, value)).transpose()?;
+            named.map(|value| self.state.cd_content(&self.actor, &object.urn, drive, value)).transpose()?;
         old.map_or(Ok(()), |old| self.state.check_conflicts(Operation::ChangeCd, old))?;
         if let Detail::Instance(instance) = &mut object.detail {
-            instance.cd = content;
+            *if drive == DRIVER_CD { &mut instance.driver_cd } else { &mut instance.cd } = content;
         }
         Ok(true)
     }
 }
 
 impl State {
-    /// Returns the file of the image that `value` names, if `actor` can put it into the drive of `instance`.
+    /// Returns the file of the image that `value` names, if `actor` can put it into a drive of `instance`.
     pub(super) fn cd_content(
         &self,
         actor: &str,
         instance: &Urn,
+        drive: &str,
         value: &str,
     ) -> Result<Arc<BlobSpec>, Refusal> {
-        let invalid = |why: Message| Refusal::invalid(vec![FieldError::extension(CD, why)]);
+        let invalid = |why: Message| Refusal::invalid(vec![FieldError::extension(drive, why)]);
         let urn = cd::image(instance.tenant(), value).ok_or_else(|| {
             invalid(message!(
                 "workflow.invalid-image-name",
@@ -80,7 +84,7 @@ impl State {
         if let Some(why) = image.why_incomplete(&urn) {
             return Err(Refusal::from_field_errors(
                 RefusalClass::Conflict,
-                vec![FieldError::extension(CD, why)],
+                vec![FieldError::extension(drive, why)],
             ));
         }
         let content = image.content.as_ref().filter(|content| content.format == BlobFormat::Raw);

@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use rempart_api::cd::CD;
 use rempart_api::compute::InstanceSpec;
+use rempart_api::hardware::HardwareProfile;
 use rempart_api::storage::BlobSpec;
 use uuid::Uuid;
 
@@ -30,8 +30,8 @@ pub struct DesiredInstance {
     pub nics: Vec<DesiredNic>,
     /// The content of each CD drive; `None` for an empty one.
     pub cd_drives: Vec<Option<Arc<BlobSpec>>>,
-    /// Whether the boot disk and the NICs emulate physical devices.
-    pub emulated_devices: bool,
+    /// The hardware profile.
+    pub profile: HardwareProfile,
     /// In rescue mode, the SSH keys of the system on the CD.
     pub rescue_keys: Option<Vec<String>>,
     /// The cloud-init instance-id. When it changes, cloud-init repeats its first-boot setup.
@@ -102,7 +102,6 @@ impl State {
     ) -> Option<DesiredInstance> {
         let mut hardware = instance.hardware.clone()?;
         hardware.disks.retain(|disk| !instance.awaited_volumes().contains(&disk.volume));
-        let has_drive = object.extensions.contains_key(CD) || instance.rescue.is_some();
         Some(DesiredInstance {
             uid: object.uid,
             generation: instance.work.generation(),
@@ -110,8 +109,8 @@ impl State {
             present: !object.is_deleting() || planted("never-told-to-go"),
             nics: self.desired_nics(object, &hardware),
             hardware,
-            cd_drives: Vec::from_iter(has_drive.then(|| instance.loaded_cd().cloned())),
-            emulated_devices: object.profile().has_emulated_devices(),
+            cd_drives: object.loaded_cds().into_iter().map(Option::<&_>::cloned).collect(),
+            profile: object.profile(),
             rescue_keys: instance.rescue.as_ref().map(|rescue| rescue.system.ssh_keys.clone()),
             instance_id: instance.instance_id(object.uid),
             uefi_variables: instance.initial_uefi_variables().unwrap_or_default().to_owned(),

@@ -72,8 +72,9 @@ pub(crate) fn explain_instance(
         Phase::Updating if instance.pending.is_some() => step(
             "StoppingForChange",
             message!(
-                "workflow.stopping-for-change",
-                "The guest is shutting down to be resized, rebuilt or restored. It will be powered off if it has not shut down within 30 seconds."
+                "workflow.shutting-down-for-change",
+                "The guest is shutting down to be resized, rebuilt or restored. It will be powered off if it has not shut down within {} seconds.",
+                object.shutdown_seconds()
             ),
         ),
         Phase::Updating if instance.power.on && instance.power_state == PowerState::Off => {
@@ -82,8 +83,9 @@ pub(crate) fn explain_instance(
         Phase::Updating if !instance.power.on && instance.power_state == PowerState::On => step(
             "Stopping",
             message!(
-                "instance.stopping",
-                "The guest is shutting down. It will be powered off if it has not shut down within 30 seconds."
+                "instance.shutting-down",
+                "The guest is shutting down. It will be powered off if it has not shut down within {} seconds.",
+                object.shutdown_seconds()
             ),
         ),
         Phase::Updating if !instance.leaving.is_empty() => {

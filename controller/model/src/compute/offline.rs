@@ -10,6 +10,7 @@
 
 use std::sync::Arc;
 
+use rempart_api::backup::RESTORED_FROM;
 use rempart_api::compute::{InstanceSkuSpec, InstanceSpec, PowerState, VolumeReference};
 use rempart_api::migration::MigrationCause;
 use rempart_api::workflow::predecessors;
@@ -207,7 +208,7 @@ impl Tx {
     pub(crate) fn finish_change(&mut self, mut object: Object) -> Result<(), Refusal> {
         let old_boot =
             self.state.linked(&object, Kind::BlockStorage).next().map(|old| (old.uid, is_pristine(old)));
-        let mut delete_now = None;
+        let (mut delete_now, is_windows) = (None, object.profile().is_windows());
         let attached: Vec<Uuid> =
             self.state.linked(&object, Kind::BlockStorage).skip(1).map(|volume| volume.uid).collect();
         let (Spec::Instance(spec), Detail::Instance(instance)) = (&mut object.spec, &mut object.detail)
@@ -231,7 +232,16 @@ impl Tx {
                 let position = attached.iter().position(|uid| Some(*uid) == data.replaces);
                 self.switch_data_volume(Arc::make_mut(spec), instance, data, position);
             }
-            instance.reinitialized = new.guest.map_or(instance.reinitialized, |guest| guest.reinitialized);
+            let is_restored = self
+                .state
+                .get(&new.volume)
+                .is_some_and(|volume| volume.extensions.contains_key(RESTORED_FROM));
+            match new.guest {
+                Some(guest) => instance.reinitialized = guest.reinitialized,
+                // The users of the old system could read its initial password, which is derived from the instance-id.
+                None if is_windows && !is_restored => instance.renew_instance_id(),
+                None => {}
+            }
             if let Some(host) = instance.work.placement().map(|placement| placement.host.clone()) {
                 self.bind_devices(&mut object, &host)?;
             }

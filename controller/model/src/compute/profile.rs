@@ -1,6 +1,7 @@
 //! The hardware profile of an instance (`docs/design/0058-hardware-profiles.md`).
 //!
-//! Invariant: the profile changes only if a request names another one, because a guest may lack the drivers for it.
+//! Invariants: the profile changes only if a request names another one, because a guest may lack the drivers for it; an instance never
+//! enters or leaves the profiles for Windows, because that would change its firmware.
 
 use rempart_api::Kind;
 use rempart_api::hardware::{HardwareProfile, IMAGE_PROFILE, PROFILE};
@@ -11,7 +12,22 @@ use crate::core::refusal::{FieldError, Refusal};
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 
+/// The time that agents give a guest to shut down.
+const SHUTDOWN_SECONDS: u64 = 30;
+/// The further time for Windows, which installs updates during a shutdown.
+const WINDOWS_EXTRA_SHUTDOWN_SECONDS: u64 = 270;
+
 impl Object {
+    /// Returns the time after which a guest that ignores the power button is powered off.
+    pub(crate) fn shutdown_seconds(&self) -> u64 {
+        SHUTDOWN_SECONDS + self.extra_shutdown_seconds()
+    }
+
+    /// Returns the time by which the profile extends each deadline that includes a shutdown.
+    pub(crate) fn extra_shutdown_seconds(&self) -> u64 {
+        if self.profile().is_windows() { WINDOWS_EXTRA_SHUTDOWN_SECONDS } else { 0 }
+    }
+
     /// Returns the hardware profile of an instance.
     pub(crate) fn profile(&self) -> HardwareProfile {
         HardwareProfile::of(&self.extensions)
@@ -42,12 +58,21 @@ impl Tx {
         let profile = HardwareProfile::named(&name).ok_or_else(|| {
             let why = message!(
                 "hardware.unknown-profile",
-                "must be virtio or compatible; the request or its image names {name}"
+                "must be virtio, compatible, windows or windows-virtio; the request or its image names {name}"
             );
             Refusal::invalid(vec![FieldError::extension(PROFILE, why)])
         })?;
         object.set_profile(profile);
         match old.filter(|old| old.profile() != profile) {
+            Some(old) if old.profile().is_windows() != profile.is_windows() => {
+                let [emulated, virtio] = [true, false]
+                    .map(|emulated| HardwareProfile::new(old.profile().is_windows(), emulated).name());
+                let why = message!(
+                    "hardware.other-platform",
+                    "must be {emulated} or {virtio} for this instance; for another profile, launch a new instance from a snapshot of this one"
+                );
+                Err(Refusal::invalid(vec![FieldError::extension(PROFILE, why)]))
+            }
             Some(old) => self.state.check_conflicts(Operation::UpgradeHardware, old).map(|()| true),
             None => Ok(false),
         }

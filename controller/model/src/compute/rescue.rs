@@ -7,6 +7,7 @@ use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, Object, RescueMode, RescueSystem};
 use crate::core::refusal::Refusal;
 use crate::core::tx::Tx;
+use rempart_api::cd::CD;
 
 impl Object {
     /// Returns the state of an instance that is in rescue mode.
@@ -22,7 +23,7 @@ impl Object {
 
 impl Tx {
     pub(crate) fn rescue(&mut self, mut object: Object, system: &RescueSystem) -> Result<(), Refusal> {
-        let content = self.state.cd_content(&self.actor, &object.urn, &system.image)?;
+        let content = self.state.cd_content(&self.actor, &object.urn, CD, &system.image)?;
         // The host may have started a guest that is still reported as off.
         let restart = is_on(&object);
         let is_drained = self.is_stopped_by_drain(&object);

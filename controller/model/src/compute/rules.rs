@@ -80,6 +80,7 @@ impl SpecRules for InstanceSpec {
             silent: false,
             service: None,
             cd: None,
+            driver_cd: None,
             rescue: None,
             imported: None,
             pending: None,
@@ -95,7 +96,7 @@ impl SpecRules for InstanceSpec {
         tx.check_nics(&object)?;
         tx.check_routed_addresses(&object)?;
         tx.check_serials(&object)?;
-        let changes_cd = tx.admit_cd(&mut object)?;
+        let changes_cd = tx.admit_cd(&mut object, cd::CD)? | tx.admit_cd(&mut object, cd::DRIVER_CD)?;
         let changes_profile = tx.admit_profile(&mut object)?;
         match put.old {
             None => tx.place_new(object, put.host),
@@ -123,7 +124,7 @@ impl SpecRules for InstanceSpec {
             cd::image(object.urn.tenant(), image).is_some_and(|urn| urn.tenant() != SHARED_TENANT)
         };
         let rescue = object.rescue().filter(|rescue| is_own(&rescue.system.image));
-        let cds = object.cd().into_iter().chain(rescue.map(|rescue| &*rescue.content));
+        let cds = instance.cd.iter().chain(&instance.driver_cd).chain(rescue.map(|rescue| &rescue.content));
         sums.add(Countable::StorageGb, cds.map(|cd| cd.size_bytes.div_ceil(1 << 30)).sum());
         sums.powered_on = u64::from(instance.power.on && !object.is_deleting());
     }

@@ -34,7 +34,7 @@ pub enum AgentFeature {
     ChangeTracking,
     /// ISO images in the CD drives of guests.
     CdDrives,
-    /// SATA boot disks and e1000e NICs.
+    /// All hardware profiles but the default one.
     HardwareProfiles,
 }
 

@@ -213,12 +213,12 @@ pub static STEPS: LazyLock<[StepInfo; 39]> = LazyLock::new(|| {
     ),
     row(Step::StoppingGuest, "stopping-guest", INSTANCE, Agent, 3 * MINUTE, Fail).described(
         message!("wait.stop", "Shutdown of the guest, requested through the ACPI power button."),
-        message!("wait.stop-next", "If the guest has not shut down after 30 seconds, it is powered off."),
-        "30 s for the guest, two minutes for QEMU, the rest for a busy host",
+        message!("wait.stop-next", "If the guest has not shut down after 30 seconds (five minutes for Windows), it is powered off."),
+        "30 s for the guest, two minutes for QEMU, the rest for a busy host. Windows gets 270 s more",
     ),
     row(Step::RestartingGuest, "restarting-guest", INSTANCE, Agent, 5 * MINUTE, Fail).per_gib(120).described(
         message!("wait.restart", "Shutdown and restart of the guest."),
-        message!("wait.restart-next", "If the guest has not shut down after 30 seconds, it is powered off. It is then started again."),
+        message!("wait.restart-next", "If the guest has not shut down after 30 seconds (five minutes for Windows), it is powered off. It is then started again."),
         "Covers stopping-guest followed by starting-guest",
     ),
     row(Step::ReturningGuest, "returning-guest", INSTANCE, Agent, 10 * MINUTE, Fail).per_gib(120).described(

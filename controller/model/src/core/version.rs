@@ -309,7 +309,7 @@ impl Command {
             Self::Model(model) if model.has_header_analysis() => ClusterVersion::WITH_ENDPOINT_ROLLOUTS,
             Self::Model(_) => ClusterVersion(Kind::Model.since()),
             Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
-            Self::HostSeen(seen) if !seen.report.emulated_leftovers.is_empty() => {
+            Self::HostSeen(seen) if !seen.report.leftover_profiles.is_empty() => {
                 ClusterVersion::WITH_HARDWARE_PROFILES
             }
             Self::HostSeen(seen) if !seen.report.gpus.is_empty() => ClusterVersion::WITH_GPUS,

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rempart_api::hardware::HardwareProfile;
 use rempart_api::{ErrorCode, Kind, Urn};
 
 use crate::core::agents::AgentFeature;
@@ -27,9 +28,10 @@ pub struct FeatureGap {
 
 /// Returns the features for those devices of an instance that it did not have `before`.
 fn device_features(instance: &Object, before: Option<&Object>) -> impl Iterator<Item = AgentFeature> {
-    let has_cd = instance.loaded_cd().is_some() && instance.loaded_cd() != before.and_then(Object::loaded_cd);
-    let has_profile =
-        instance.profile().has_emulated_devices() && Some(instance.profile()) != before.map(Object::profile);
+    let earlier = before.map(Object::loaded_cds).unwrap_or_default();
+    let has_cd = instance.loaded_cds().iter().any(|cd| cd.is_some() && !earlier.contains(cd));
+    let has_profile = instance.profile() != HardwareProfile::default()
+        && Some(instance.profile()) != before.map(Object::profile);
     has_cd
         .then_some(AgentFeature::CdDrives)
         .into_iter()

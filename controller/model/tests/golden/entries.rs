@@ -582,7 +582,7 @@ pub(crate) fn host_report() -> HostReport {
             running: true,
         }],
         leftovers: Vec::new(),
-        emulated_leftovers: Vec::new(),
+        leftover_profiles: Default::default(),
         disk: None,
         network: None,
         pools: Vec::new(),

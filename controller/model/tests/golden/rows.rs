@@ -592,6 +592,7 @@ fn instance(off_cause: OffCause) -> InstanceDetail {
         silent: false,
         service: None,
         cd: None,
+        driver_cd: None,
         rescue: None,
         imported: None,
         pending: None,

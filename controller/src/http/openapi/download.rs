@@ -1,11 +1,12 @@
 //! OpenAPI paths of disk exports, and of the catalogue of distributions.
 
+use rempart_api::hardware::InitialPassword;
 use rempart_api::image::{DISTRIBUTIONS, DistributionList};
 use rempart_api::portability::GuestIdentity;
 use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
 
-use super::super::console::IDENTITY;
+use super::super::console::{IDENTITY, PASSWORD};
 use super::super::download::{DISK, IMAGE, VOLUME};
 use super::path_parameter;
 
@@ -44,21 +45,37 @@ pub(super) fn add(paths: &mut Map<String, Value>) {
     paths.insert(IMAGE.to_owned(), json!({ "parameters": parameters, "get": get }));
 }
 
-/// Adds the path of a guest's identity.
+/// Adds the paths of a guest's identity and initial password.
 pub(super) fn add_identity(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
-    let schema = schemas.subschema_for::<GuestIdentity>().to_value();
-    let get = json!({
-        "operationId": "readGuestIdentity",
-        "tags": ["rempart.console"],
-        "summary": "Get the instance-id, firmware and UEFI variables of an instance",
-        "responses": {
-            "200": { "description": "The guest's identity", "content": { "application/json": { "schema": schema } } },
-            "default": { "$ref": "#/components/responses/Problem" },
-        },
-    });
-    let parameters =
-        [path_parameter("tenant", 64), path_parameter("workspace", 64), path_parameter("instance", 128)];
-    paths.insert(IDENTITY.to_owned(), json!({ "parameters": parameters, "get": get }));
+    for (path, id, summary, description, schema) in [
+        (
+            IDENTITY,
+            "readGuestIdentity",
+            "Get the instance-id, firmware and UEFI variables of an instance",
+            "The guest's identity",
+            schemas.subschema_for::<GuestIdentity>(),
+        ),
+        (
+            PASSWORD,
+            "readInitialPassword",
+            "Get the initial password of a Windows instance",
+            "The password",
+            schemas.subschema_for::<InitialPassword>(),
+        ),
+    ] {
+        let get = json!({
+            "operationId": id,
+            "tags": ["rempart.console"],
+            "summary": summary,
+            "responses": {
+                "200": { "description": description, "content": { "application/json": { "schema": schema } } },
+                "default": { "$ref": "#/components/responses/Problem" },
+            },
+        });
+        let parameters =
+            [path_parameter("tenant", 64), path_parameter("workspace", 64), path_parameter("instance", 128)];
+        paths.insert(path.to_owned(), json!({ "parameters": parameters, "get": get }));
+    }
 }
 
 pub(super) fn add_distributions(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {

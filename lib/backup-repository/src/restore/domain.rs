@@ -47,6 +47,10 @@ pub(crate) fn document(
             Ok(())
         })?;
         parent(xml, "features", &[], |xml| leaf(xml, "acpi", &[], ""))?;
+        if instance.windows {
+            // QEMU's default model lacks instructions that current versions of Windows require.
+            leaf(xml, "cpu", &[("mode", "host-model")], "")?;
+        }
         parent(xml, "devices", &[], |xml| {
             let names = ["", "a", "b"]
                 .into_iter()
@@ -56,12 +60,25 @@ pub(crate) fn document(
                 parent(xml, "disk", &[("type", "file"), ("device", "disk")], |xml| {
                     leaf(xml, "driver", &[("name", "qemu"), ("type", word(format))], "")?;
                     leaf(xml, "source", &[("file", &file.to_string_lossy())], "")?;
-                    leaf(xml, "target", &[("dev", &name), ("bus", "virtio")], "")
+                    let (name, bus) = if instance.emulated_devices && name == "vda" {
+                        ("sda", "sata")
+                    } else {
+                        (&*name, "virtio")
+                    };
+                    leaf(xml, "target", &[("dev", name), ("bus", bus)], "")
                 })?;
             }
             parent(xml, "interface", &[("type", "user")], |xml| {
-                leaf(xml, "model", &[("type", "virtio")], "")
+                leaf(
+                    xml,
+                    "model",
+                    &[("type", if instance.emulated_devices { "e1000e" } else { "virtio" })],
+                    "",
+                )
             })?;
+            if instance.windows {
+                leaf(xml, "graphics", &[("type", "vnc")], "")?;
+            }
             leaf(xml, "serial", &[("type", "pty")], "")
         })
     })?;

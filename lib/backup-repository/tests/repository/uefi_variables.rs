@@ -28,8 +28,15 @@ async fn take_boot_disk(
     taken_unix_ms: i64,
     base: Option<i64>,
 ) -> Result<BackupOutcome, RepositoryError> {
-    let instance =
-        InstanceConfig { name: "web".into(), vcpus: 1, memory_mib: 512, uefi: true, volumes: vec![VOLUME] };
+    let instance = InstanceConfig {
+        name: "web".into(),
+        vcpus: 1,
+        memory_mib: 512,
+        uefi: true,
+        emulated_devices: false,
+        windows: false,
+        volumes: vec![VOLUME],
+    };
     let head = IndexHeader { machine: Some(instance), ..head(DISK_BYTES, taken_unix_ms) };
     let lineage = Lineage { generation: generation(taken_unix_ms), base: base.map(generation) };
     repository.take(head, Some(lineage), BootDisk(variables.to_vec()), None).await

@@ -30,6 +30,25 @@ export const tenant = {
   sameHardware: "The instance already has this hardware profile.",
   hardwareDriversHint: "The guest does not boot without drivers for the new devices. You can always switch back.",
   hardwareRunningHint: "The instance is running. The change takes effect at its next start.",
+  driverCd: "Driver CD",
+  attachDriverCd: "Attach driver CD",
+  changeDriverCd: "Change driver CD",
+  ejectDriverCd: "Eject driver CD",
+  windowsHardwareHint: "Install the virtio drivers in Windows before you switch to virtio. Data volumes always need them.",
+  windowsRescueRunningHint: "The guest will be shut down first, and powered off if it is still running after 5 minutes.",
+  windowsLoginHint:
+    "If the system has cloudbase-init, log in with the initial password from the instance’s page. Otherwise, use an existing account.",
+  windowsIsoLoginHint: "You choose your password in the Windows installer.",
+  windowsKeysHint: "Optional, one public key per line. Windows uses them only with cloudbase-init and an SSH server.",
+  windowsUserDataHint: "Read on first boot by cloudbase-init, if it is installed. Visible to members with read access.",
+  connectToWindows:
+    "Use the graphical console to install Windows or to log in. For Remote Desktop, turn it on in Windows and allow TCP port 3389 from your address.",
+  setByCloudbaseInit: "Initial password, set by cloudbase-init",
+  showInitialPassword: "Show initial password",
+  hideInitialPassword: "Hide initial password",
+  initialPasswordHint:
+    "On first boot, cloudbase-init sets this password for its account, Admin by default. Change it when you first log in. If you installed Windows from an ISO image, use the password that you chose in the installer instead.",
+  diskSerial: "Serial number",
   rescue: "Rescue",
   rescueTitle: (name: string) => `Boot ${name} in rescue mode?`,
   rescueHint:

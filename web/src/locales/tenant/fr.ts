@@ -37,6 +37,27 @@ export const tenant: typeof en = {
   hardwareDriversHint:
     "Le système ne démarre pas sans les pilotes des nouveaux périphériques. Vous pouvez toujours revenir au profil précédent.",
   hardwareRunningHint: "L’instance est démarrée. La modification prendra effet à son prochain démarrage.",
+  driverCd: "CD de pilotes",
+  attachDriverCd: "Insérer un CD de pilotes",
+  changeDriverCd: "Changer de CD de pilotes",
+  ejectDriverCd: "Éjecter le CD de pilotes",
+  windowsHardwareHint:
+    "Installez les pilotes virtio dans Windows avant de passer à virtio. Ils sont toujours nécessaires pour les volumes de données.",
+  windowsRescueRunningHint: "Le système sera d’abord arrêté. L’arrêt sera forcé au bout de 5 minutes.",
+  windowsLoginHint:
+    "Si le système est doté de cloudbase-init, connectez-vous avec le mot de passe initial, disponible sur la page de l’instance. Sinon, utilisez un compte existant.",
+  windowsIsoLoginHint: "Vous choisirez votre mot de passe pendant l’installation de Windows.",
+  windowsKeysHint: "Facultatif, une clé publique par ligne. Windows ne les utilise qu’avec cloudbase-init et un serveur SSH.",
+  windowsUserDataHint:
+    "Lues au premier démarrage par cloudbase-init, s’il est installé. Visibles par les membres disposant d’un accès en lecture.",
+  connectToWindows:
+    "Utilisez la console graphique pour installer Windows ou ouvrir une session. Pour utiliser le Bureau à distance, activez-le dans Windows et autorisez le port TCP 3389 depuis votre adresse.",
+  setByCloudbaseInit: "Mot de passe initial, défini par cloudbase-init",
+  showInitialPassword: "Afficher le mot de passe initial",
+  hideInitialPassword: "Masquer le mot de passe initial",
+  initialPasswordHint:
+    "Au premier démarrage, cloudbase-init attribue ce mot de passe à son compte (Admin par défaut). Changez-le dès la première connexion. Si vous avez installé Windows depuis une image ISO, utilisez plutôt le mot de passe choisi à l’installation.",
+  diskSerial: "Numéro de série",
   rescue: "Mode de secours",
   rescueTitle: (name) => `Démarrer ${name} en mode de secours ?`,
   rescueHint:

@@ -6,13 +6,16 @@ type Described = Pick<Image, "annotations">;
 
 const OS = "rempart.image.os";
 const TYPE = "rempart.image.type";
+const HARDWARE_PROFILE = "rempart.image.hardware-profile";
 
 export const osOf = ({ annotations }: Described) => annotations?.[OS];
 
 export const ISO_ANNOTATIONS = { [TYPE]: "iso" };
 
 /** Returns the annotations with which an image proposes a hardware profile, or none for an empty text. */
-export const hardwareAnnotations = (profile: string) => (profile ? { "rempart.image.hardware-profile": profile } : {});
+export const hardwareAnnotations = (profile: string) => (profile ? { [HARDWARE_PROFILE]: profile } : {});
+
+export const proposedProfile = (image: Described | undefined) => image?.annotations?.[HARDWARE_PROFILE];
 
 export const isIso = (image: Described | undefined) => image?.annotations?.[TYPE]?.toLowerCase() === "iso";
 

@@ -1,4 +1,4 @@
-// The buttons that attach, change and eject the CD of an instance.
+// The buttons that attach, change and eject the CDs of an instance.
 
 import { useState } from "preact/hooks";
 import { writePermission } from "../../api/dry-run";
@@ -13,38 +13,47 @@ import { Select } from "../../components/field";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 import { listIsoNames } from "./catalogue";
+import { isWindows } from "./hardware";
 import { NoIsoImages } from "./images";
 import { imageArgument } from "./launch";
 
 /** Returns the image in the drive: an empty text for an empty drive, and `undefined` without a drive. */
-export const cdOf = (view: Instance) => view.extensions?.["rempart.compute/cd"];
+export const cdOf = (view: Instance, drivers = false) =>
+  view.extensions?.[drivers ? "rempart.compute/driver-cd" : "rempart.compute/cd"];
 
-type Props = { view: Instance } & Pick<ButtonProps, "kind">;
+export const hasDriverDrive = (view: Instance) => isWindows(view) || cdOf(view, true) !== undefined;
+
+/** The images to preselect for the driver CD, in order of preference. */
+const DRIVER_IMAGES = ["virtio-drivers", "public/virtio-drivers"];
+
+/** `drivers` selects the second drive, which holds the driver CD. */
+type Props = { view: Instance; drivers?: true } & Pick<ButtonProps, "kind">;
 
 export const CdButtons = (props: Props) =>
   managerOf(props.view) || props.view.status?.rescue ? null : (
     <>
-      <AttachCd {...props} /> {cdOf(props.view) && <EjectCd {...props} />}
+      <AttachCd {...props} /> {cdOf(props.view, props.drivers) && <EjectCd {...props} />}
     </>
   );
 
-function AttachCd({ view, kind }: Props) {
+function AttachCd({ view, kind, drivers }: Props) {
   const { name, ref, tenant = "" } = view.metadata;
   const [names, setNames] = useState<string[]>();
   const [chosen, setChosen] = useState<string>();
   const { problem, run } = useTask();
   const load = () => listIsoNames(tenant).then(setNames);
-  const image = chosen ?? names?.[0];
+  const [attach, change] = drivers ? [t.attachDriverCd, t.changeDriverCd] : [t.attachCd, t.changeCd];
+  const image = chosen ?? DRIVER_IMAGES.find((item) => drivers && names?.includes(item)) ?? names?.[0];
   const isEmpty = names?.length === 0;
   return (
     <WorkflowButton
-      label={cdOf(view) ? t.changeCd : t.attachCd}
+      label={cdOf(view, drivers) ? change : attach}
       kind={kind}
       confirm={t.confirmAttachCd}
       requires={writePermission(ref)}
       disabledReason={isEmpty ? t.noIsoImages : problem}
-      request={image ? workflowRequest(ref, "attach-cd", { image }) : undefined}
-      equivalents={() => ({ rempart: cliIn(view.metadata, "cd", "attach", name, imageArgument(image)) })}
+      request={image ? workflowRequest(ref, "attach-cd", { image, ...(drivers && { drivers }) }) : undefined}
+      equivalents={() => ({ rempart: cliIn(view.metadata, "cd", "attach", name, imageArgument(image), drivers && "--drivers") })}
       renderPlan={() => null}
       onOpen={() => (setChosen(undefined), void run(load))}
     >
@@ -58,14 +67,14 @@ function AttachCd({ view, kind }: Props) {
   );
 }
 
-const EjectCd = ({ view, kind }: Props) => (
+const EjectCd = ({ view, kind, drivers }: Props) => (
   <RequestButton
-    label={t.ejectCd}
+    label={drivers ? t.ejectDriverCd : t.ejectCd}
     kind={kind}
     requires={writePermission(view.metadata.ref)}
-    request={workflowRequest(view.metadata.ref, "eject-cd", {})}
-    rempart={cliIn(view.metadata, "cd", "eject", view.metadata.name)}
+    request={workflowRequest(view.metadata.ref, "eject-cd", drivers ? { drivers } : {})}
+    rempart={cliIn(view.metadata, "cd", "eject", view.metadata.name, drivers && "--drivers")}
   >
-    <p>{t.ejectCdHint(cdOf(view) ?? "")}</p>
+    <p>{t.ejectCdHint(cdOf(view, drivers) ?? "")}</p>
   </RequestButton>
 );

@@ -8,6 +8,8 @@ import { exposure, trafficOf } from "../networks/rules";
 import { SETS_KEY, SETS_PASSWORD } from "./access";
 import { nicsOf } from "./actions";
 import { cdOf } from "./cd";
+import { bootsWindows } from "./hardware";
+import { ShowInitialPassword } from "./initial-password";
 
 /** A value with a button that copies it. */
 export const Copyable = ({ text }: { text: string }) => (
@@ -45,7 +47,8 @@ export function HowToConnect({ view, exposed, isLoading }: Props) {
   const hasKey = Boolean(status?.rescue || spec.sshKeys?.length) || SETS_KEY.test(spec.userData ?? "");
   const hasPassword = SETS_PASSWORD.test(spec.userData ?? "");
   const withoutCredentials = cdOf(view) === undefined ? t.noCredentialsGiven : t.useInstalledAccount;
-  const offersSsh = hasNic && (hasKey || !hasPassword);
+  const isWindows = bootsWindows(view);
+  const offersSsh = !isWindows && hasNic && (hasKey || !hasPassword);
   const ports = exposed.flatMap((item) =>
     openRules(item).map((rule) => trafficOf(rule) + (exposure(rule, item.address) === "some" ? ` (${t.listedOnly})` : "")),
   );
@@ -54,8 +57,10 @@ export function HowToConnect({ view, exposed, isLoading }: Props) {
     <section class="connect">
       <h2>{t.howToConnect}</h2>
       {status?.powerState !== "on" && <p>{t.startToConnect}</p>}
-      {!hasKey && <p>{hasPassword ? t.noKeyUseConsole(user) : withoutCredentials}</p>}
-      {hasKey && !hasNic && <p>{t.noNicUseConsole}</p>}
+      {isWindows && <p>{t.connectToWindows}</p>}
+      {isWindows && <ShowInitialPassword view={view} />}
+      {!isWindows && !hasKey && <p>{hasPassword ? t.noKeyUseConsole(user) : withoutCredentials}</p>}
+      {!isWindows && hasKey && !hasNic && <p>{t.noNicUseConsole}</p>}
       {offersSsh && isLoading && <p class="waiting">{t.loading}</p>}
       {offersSsh && !isLoading && (
         <>

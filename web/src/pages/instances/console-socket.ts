@@ -9,7 +9,7 @@ export const isTransientClose = (code: number) => [1006, 1012, 4002, 4003].inclu
 /** Detects Ctrl-], the escape key of `rempart console`. A console captures all other keys and would otherwise trap the focus. */
 export const isEscapeKey = (event: KeyboardEvent) => event.ctrlKey && (event.key === "]" || event.code === "BracketRight");
 
-const consolePath = (scope: Scope, name: string) =>
+export const consolePath = (scope: Scope, name: string) =>
   `/providers/${collection("instances", scope).replace("seca.compute", "rempart.console")}/${name}`;
 
 /** Returns the end of the instance's serial log, which is also available while it is stopped. */

@@ -15,8 +15,8 @@ import { ResourcePicker } from "../../components/resource-picker";
 import { navigate, type Params } from "../../components/router";
 import { Section } from "../../components/section";
 import { t } from "../../locales/tenant";
-import { HardwareProfileField } from "../hardware-profile";
-import { isIso } from "../images/card";
+import { HardwareProfileField, isWindowsProfile } from "../hardware-profile";
+import { isIso, proposedProfile } from "../images/card";
 import { Cost, priceOf, sum } from "../price";
 import { QuotaNote, exceededQuota } from "../quota";
 import { classLabel } from "../storage-class";
@@ -106,9 +106,15 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
     catalogue.images.find((item) => usesImage(source) && imageName(item, catalogue.images) === sourceName);
   const image = imageOf(fields);
   const entered = toLaunch(fields, catalogue.isNew);
+  const isWindows = isWindowsProfile(fields.hardwareProfile || proposedProfile(image));
+  // The server generates the initial password of a Windows guest.
+  const asksForCredentials = needsCredentials(image) && !isWindows;
+  const loginHints = isWindows
+    ? { iso: t.windowsIsoLoginHint, disk: t.windowsLoginHint, keys: t.windowsKeysHint }
+    : { iso: t.isoLoginHint, disk: t.ownCredentialsHint, keys: `${t.sshKeysHint} ${t.createKeyHint}` };
   // Without a key, the password is the only way in. It is set through user data, and an instance has only one such document.
-  const needsPassword = needsCredentials(image) && !hasCredentials(entered) && !fields.userData;
-  const usesPassword = needsPassword || (wantsPassword && needsCredentials(image));
+  const needsPassword = asksForCredentials && !hasCredentials(entered) && !fields.userData;
+  const usesPassword = needsPassword || (wantsPassword && asksForCredentials);
   const draft = useDraft(usesPassword ? { userData: password.userData, ...entered } : entered, {
     format: "request",
     read: (written) => {
@@ -151,7 +157,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
   const loginProblem =
     usesPassword && fields.userData
       ? t.passwordOrUserData
-      : needsCredentials(image) && !hasCredentials(launch)
+      : asksForCredentials && !hasCredentials(launch)
         ? t.nobodyCanLogIn
         : undefined;
   const otherUsage = {
@@ -229,10 +235,10 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
             )}
           </Section>
           <Section title={t.login}>
-            {!needsCredentials(image) && <p class="note">{source === "iso" ? t.isoLoginHint : t.ownCredentialsHint}</p>}
-            <KeyFields tenant={tenant} hint={`${t.sshKeysHint} ${t.createKeyHint}`} {...bind("keys")} />
+            {!asksForCredentials && <p class="note">{source === "iso" ? loginHints.iso : loginHints.disk}</p>}
+            <KeyFields tenant={tenant} hint={loginHints.keys} {...bind("keys")} />
             {entered.sshKeys && <Checkbox label={t.storeKeys} checked={storesKeys} onValue={setStoresKeys} />}
-            {image && needsCredentials(image) && (
+            {image && asksForCredentials && (
               <Checkbox
                 label={t.consolePassword}
                 checked={usesPassword}
@@ -263,7 +269,13 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
             </div>
             {network && <GroupPreview key={fields.group} scope={scope} name={fields.group} />}
             {source !== "iso" && <div class="columns">{hardwareField}</div>}
-            <TextArea label={t.userData} rows={5} placeholder="#cloud-config" hint={t.userDataHint} {...bind("userData")} />
+            <TextArea
+              label={t.userData}
+              rows={5}
+              placeholder="#cloud-config"
+              hint={isWindows ? t.windowsUserDataHint : t.userDataHint}
+              {...bind("userData")}
+            />
           </details>
         </DraftViews>
         <Commands
@@ -275,7 +287,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
       </div>
       <section class="summary">
         <h2>{t.summary}</h2>
-        <Summary {...{ launch, image, bootGB, hasPassword }} sku={selectedSku} hasDefaultGroup={catalogue.hasDefaultGroup} />
+        <Summary {...{ launch, image, bootGB, hasPassword, isWindows }} sku={selectedSku} hasDefaultGroup={catalogue.hasDefaultGroup} />
         <QuotaNote usage={catalogue.usage} wanted={otherUsage} />
         <Cost
           price={sum(priceOf(selectedSku, "instance"), priceOf(diskClass, "gigabyte", image ? bootGB : 0))}

@@ -30,7 +30,7 @@ import { InstanceBackups } from "./backups";
 import { Copyable, HowToConnect } from "./connect";
 import { Delete } from "./delete";
 import { Facts } from "./facts";
-import { hardwareProfileOf } from "./hardware";
+import { bootsWindows, hardwareProfileOf } from "./hardware";
 import { launchNotes } from "./launch";
 import { loginName } from "./login";
 import { MaintenanceEvents } from "./maintenance";
@@ -77,7 +77,11 @@ export function InstanceDetail({ params }: { params: Params }) {
   }
   const on = view.status?.powerState === "on";
   const manager = managerOf(view);
-  const sataVolume = hardwareProfileOf(view) === "compatible" ? volumeRefs[0] : undefined;
+  const isWindows = bootsWindows(view);
+  const sataVolume = ["compatible", "windows"].includes(hardwareProfileOf(view)) ? volumeRefs[0] : undefined;
+  // Windows identifies a disk by its serial number alone.
+  const diskPrefix = (volume: string) =>
+    isWindows ? "" : `/dev/disk/by-id/${volume === sataVolume ? "ata-QEMU_HARDDISK_" : "virtio-"}`;
   const notes = launchNotes.get(ref);
   const groupsOf = (nic: Nic) => {
     const groups = groupRefsOf(view, nic, scope).map((item) => items.get(item) as unknown as SecurityGroup | undefined);
@@ -96,12 +100,12 @@ export function InstanceDetail({ params }: { params: Params }) {
         <State view={view} />
         <span class="end row">
           {on && (
-            <Link class="main" href={`${inside}/${name}/terminal`} requires={consolePermission(view)}>
+            <Link class={isWindows ? "plain" : "main"} href={`${inside}/${name}/terminal`} requires={consolePermission(view)}>
               {t.serialConsole}
             </Link>
           )}
           {on && (
-            <Link class="plain" href={`${inside}/${name}/screen`} requires={consolePermission(view)}>
+            <Link class={isWindows ? "main" : "plain"} href={`${inside}/${name}/screen`} requires={consolePermission(view)}>
               {t.graphicalConsole}
             </Link>
           )}
@@ -163,8 +167,8 @@ export function InstanceDetail({ params }: { params: Params }) {
             },
             { title: t.size, cell: (item) => sizeOf(items.get(item) as unknown as Volume | undefined) },
             {
-              title: t.devicePath,
-              cell: (item) => <DiskPath view={items.get(item) as unknown as Volume | undefined} isSata={item === sataVolume} />,
+              title: isWindows ? t.diskSerial : t.devicePath,
+              cell: (item) => <DiskName view={items.get(item) as unknown as Volume | undefined} prefix={diskPrefix(item)} />,
             },
             {
               title: "",
@@ -200,7 +204,7 @@ export function InstanceDetail({ params }: { params: Params }) {
 /** Returns the size of a volume, which is the requested one until its disk exists. */
 const sizeOf = (view: Volume | undefined) => view && gigabytes(view.status?.sizeGB || view.spec.sizeGB);
 
-function DiskPath({ view, isSata }: { view: Volume | undefined; isSata: boolean }) {
+function DiskName({ view, prefix }: { view: Volume | undefined; prefix: string }) {
   const serial = view?.status?.serial;
-  return serial ? <Copyable text={`/dev/disk/by-id/${isSata ? "ata-QEMU_HARDDISK_" : "virtio-"}${serial}`} /> : null;
+  return serial ? <Copyable text={prefix + serial} /> : null;
 }

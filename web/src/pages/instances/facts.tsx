@@ -8,7 +8,7 @@ import { Fact } from "../../components/fact";
 import { ago, dateTime, elapsed } from "../../components/format";
 import { t } from "../../locales/tenant";
 import { ProtectionButton } from "../protection";
-import { CdButtons, cdOf } from "./cd";
+import { CdButtons, cdOf, hasDriverDrive } from "./cd";
 import { Copyable } from "./connect";
 import { GroupsOf } from "./groups";
 import { ChangeHardware, hardwareProfileOf } from "./hardware";
@@ -58,6 +58,11 @@ export function Facts({ view, nics, publicAddresses, size, boot }: FactsProps) {
       {!isManaged && !status?.rescue && (
         <Fact term="CD">
           {cdOf(view) || t.none} <CdButtons view={view} kind="quiet" />
+        </Fact>
+      )}
+      {!isManaged && !status?.rescue && hasDriverDrive(view) && (
+        <Fact term={t.driverCd}>
+          {cdOf(view, true) || t.none} <CdButtons view={view} kind="quiet" drivers />
         </Fact>
       )}
       {nics.length > 0 && (

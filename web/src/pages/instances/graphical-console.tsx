@@ -13,7 +13,7 @@ import { Explanation, stateOf } from "../../components/state";
 import { Warnings } from "../../components/warnings";
 import { localiseMessage } from "../../messages";
 import { t } from "../../locales/tenant";
-import { CdButtons } from "./cd";
+import { CdButtons, hasDriverDrive } from "./cd";
 import { ConsoleLayout } from "./console-layout";
 import { isEscapeKey, openConsole } from "./console-socket";
 import { launchNotes } from "./launch";
@@ -65,6 +65,7 @@ export function GraphicalConsole({ params }: { params: Params }) {
   const tools = (
     <>
       {view && <CdButtons view={view} />}
+      {view && hasDriverDrive(view) && <CdButtons view={view} drivers />}
       <Button onClick={() => viewer.current?.sendCtrlAltDel()}>Ctrl Alt Del</Button>
       <Button onClick={() => void viewport.current?.requestFullscreen()}>{t.fullScreen}</Button>
     </>

@@ -12,6 +12,7 @@ import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 import { isIso } from "../images/card";
 import { imageName, listImages } from "./catalogue";
+import { isWindows } from "./hardware";
 import { KeyFields, NO_KEYS, keyFlags, keyOptions, privateKeyError } from "./keys";
 import { imageArgument } from "./launch";
 
@@ -43,13 +44,13 @@ export function Rebuild({ view }: { view: Instance }) {
         <div class="columns">
           <div>
             <p>{t.rebuildLoginHint}</p>
-            <KeyFields tenant={tenant} value={keys} onValue={setKeys} />
+            <KeyFields tenant={tenant} hint={isWindows(view) ? t.windowsKeysHint : t.sshKeysHint} value={keys} onValue={setKeys} />
             <TextArea
               label={t.userData}
               value={userData}
               onValue={setUserData}
               placeholder="#cloud-config"
-              hint={t.userDataHint}
+              hint={isWindows(view) ? t.windowsUserDataHint : t.userDataHint}
             />
           </div>
         </div>

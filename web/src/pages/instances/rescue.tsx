@@ -11,6 +11,7 @@ import { Select } from "../../components/field";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 import { listIsoNames } from "./catalogue";
+import { isWindows } from "./hardware";
 import { NoIsoImages } from "./images";
 import { KeyFields, NO_KEYS, keyFlags, keyOptions, privateKeyError } from "./keys";
 import { imageArgument } from "./launch";
@@ -44,7 +45,7 @@ export function Rescue({ view }: { view: Instance }) {
       onOpen={() => (setChosen(""), setKeys(NO_KEYS), void run(load))}
     >
       <p>{t.rescueHint}</p>
-      {view.status?.powerState === "on" && <p>{t.rescueRunningHint}</p>}
+      {view.status?.powerState === "on" && <p>{isWindows(view) ? t.windowsRescueRunningHint : t.rescueRunningHint}</p>}
       <ErrorNotice>{problem}</ErrorNotice>
       {names && !defaultImage && <p class="notice">{t.noRescueImage}</p>}
       {isEmpty ? (

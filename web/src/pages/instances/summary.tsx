@@ -19,12 +19,14 @@ interface Props {
   /** The size of the boot volume; 0 if the source decides it. */
   bootGB: number;
   hasPassword: boolean;
+  isWindows: boolean;
   /** Whether the default security group exists, and may so have other rules than a new one. */
   hasDefaultGroup: boolean;
 }
 
-function describeLogin({ launch, image, hasPassword }: Props): string {
+function describeLogin({ launch, image, hasPassword, isWindows }: Props): string {
   if (isIso(image)) return t.setByInstaller;
+  if (image && isWindows) return t.setByCloudbaseInit;
   if (!image || !needsCredentials(image)) return t.ownCredentials;
   const keys = usableKeys(launch);
   const means = [keys > 0 && t.withKeys(keys), hasPassword && t.withPassword].filter((item) => item !== false);

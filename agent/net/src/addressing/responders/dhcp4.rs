@@ -38,7 +38,9 @@ const REQUESTED_ADDRESS: u8 = 50;
 const LEASE_TIME: u8 = 51;
 pub(super) const MESSAGE_TYPE: u8 = 53;
 const SERVER_ID: u8 = 54;
+const VENDOR_CLASS: u8 = 60;
 const CLIENT_ID: u8 = 61;
+const MICROSOFT_ROUTES: u8 = 249;
 const END: u8 = 255;
 
 /// The flag by which a client asks for a broadcast reply, in the first byte of `FLAGS`.
@@ -107,6 +109,10 @@ pub(crate) fn respond(network: &Network, question: &[u8]) -> Option<(Uuid, Ipv4A
         push_option(MASK, &block.netmask().octets());
         if let Some(router) = gateway(network, nic) {
             push_option(ROUTER, &router.octets());
+            // Windows does not send link-local destinations along its default route.
+            if option(VENDOR_CLASS).is_some_and(|class| class.starts_with(b"MSFT")) {
+                push_option(MICROSOFT_ROUTES, &service_routes(router));
+            }
         }
         push_option(MTU, &u16::try_from(network.mtu).unwrap_or(u16::MAX).to_be_bytes());
         push_option(HOSTNAME, nic.hostname.as_bytes());
@@ -128,6 +134,12 @@ pub(crate) fn respond(network: &Network, question: &[u8]) -> Option<(Uuid, Ipv4A
         _ => address,
     };
     Some((nic.uid, destination, answer))
+}
+
+/// Encodes routes to the DNS and DHCP servers as in RFC 3442. The list ends with the default route, because it replaces the router option.
+fn service_routes(router: Ipv4Addr) -> Vec<u8> {
+    let router = router.octets();
+    [&[32][..], &RESOLVER.octets(), &router, &[32], &HOST.octets(), &router, &[0], &router].concat()
 }
 
 /// Wraps a reply in UDP and IPv4 headers, for a raw socket. The kernel completes the IPv4 header.

@@ -42,6 +42,19 @@ fn dhcp4_offers_the_nic_address_and_a_distinct_router() {
 }
 
 #[test]
+fn only_windows_gets_routes_to_the_link_local_servers() {
+    let routes = |class: &[u8]| {
+        let offer = dhcp_exchange(network().nics[0].mac.0, DISCOVER, &[&[60, 8], class].concat()).unwrap();
+        dhcp4::option(&offer[240..], 249).map(<[u8]>::to_vec)
+    };
+    assert_eq!(routes(b"dhcpcd-9"), None);
+    assert_eq!(
+        routes(b"MSFT 5.0").unwrap(),
+        [32, 169, 254, 0, 53, 10, 0, 0, 2, 32, 169, 254, 0, 1, 10, 0, 0, 2, 0, 10, 0, 0, 2]
+    );
+}
+
+#[test]
 fn dhcp6_assigns_the_nic_address() {
     let mut question = vec![SOLICIT, 1, 2, 3];
     dhcp6::push_option(&mut question, CLIENT_ID, &[1]);

@@ -58,7 +58,7 @@ fn profile_follows_the_system_and_changes_only_on_request() {
 #[test]
 fn unknown_profiles_older_agents_and_migrations_are_refused() {
     let (mut world, vm) = compatible();
-    assert!(set(&mut world, "sata").unwrap_err().detail.contains("virtio or compatible"));
+    assert!(set(&mut world, "sata").unwrap_err().detail.contains("virtio, compatible"));
     let old = || HostReport { agent_version: "0.4.0".into(), ..migrating_host() };
     world.join("h2", "a", old());
     assert!(world.migrate("m", &vm, json!({})).unwrap_err().detail.contains("hardware profiles"));
@@ -86,7 +86,11 @@ fn adopted_orphan_keeps_its_profile() {
     world.join(
         "h1",
         "a",
-        HostReport { leftovers, emulated_leftovers: vec![before.get(&vm).uid], ..migrating_host() },
+        HostReport {
+            leftovers,
+            leftover_profiles: [(before.get(&vm).uid.to_string(), "compatible".to_owned())].into(),
+            ..migrating_host()
+        },
     );
     let adopt = AdoptCommand {
         host: "h1".into(),
@@ -96,4 +100,33 @@ fn adopted_orphan_keeps_its_profile() {
     };
     world.apply(Command::Adopt(adopt.into())).unwrap();
     assert_eq!(world.get(&vm).profile().name(), "compatible");
+}
+
+#[test]
+fn windows_gets_drivers_and_time_to_shut_down_and_keeps_its_platform() {
+    let (mut world, vm) = (World::for_workflows(), instance("vm"));
+    world.join("h1", "a", migrating_host());
+    world.launched("early", json!({"hardwareProfile": "windows"}));
+    world.add_iso("public", "virtio-drivers", 1);
+    world.add_iso("t1", "setup", 5);
+    world.launched("vm", json!({"image": "setup", "sizeGB": 2, "hardwareProfile": "windows"}));
+    let sizes = |world: &World, urn| -> Vec<_> {
+        world.get(urn).loaded_cds().iter().map(|cd| cd.map_or(0, |cd| cd.size_bytes >> 30)).collect()
+    };
+    let early = instance("early");
+    assert_eq!([sizes(&world, &early), sizes(&world, &vm)], [[0, 0], [5, 1]]);
+    let attach = json!({"image": "setup", "drivers": true});
+    assert!(world.plan(&early, "attach-cd", attach.clone()).unwrap().warnings.is_empty());
+    world.workflow(&early, "attach-cd", attach).unwrap();
+    world.workflow(&vm, "eject-cd", json!({"drivers": true})).unwrap();
+    assert_eq!([sizes(&world, &early), sizes(&world, &vm)], [[0, 5], [5, 0]]);
+
+    assert_eq!(crate::standing::limit_seconds(&world.state, world.get(&vm), crate::Step::StoppingGuest), 450);
+    assert!(set(&mut world, "virtio").unwrap_err().detail.contains("windows or windows-virtio"));
+    set(&mut world, "windows-virtio").unwrap();
+    world.converge();
+    world.workflow(&vm, "rebuild", json!({})).unwrap();
+    world.converge();
+    assert!(world.detail(&vm).reinitialized.is_some(), "the new system gets another password");
+    assert!(set(&mut compatible().0, "windows").unwrap_err().detail.contains("compatible or virtio"));
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rempart_api::cd::{AttachCd, CD, EjectCd, is_iso};
+use rempart_api::cd::{AttachCd, DEFAULT_DRIVER_IMAGE, DRIVER_CD, DRIVES, EjectCd, is_iso};
 use rempart_api::compute::InstanceSpec;
 use rempart_api::portability::FIRMWARE;
 use rempart_api::storage::{BootMode, CpuArchitecture};
@@ -25,17 +25,22 @@ impl Plan<AttachCd, InstanceSpec> for Planner<'_> {
     fn plan(&mut self, urn: &Urn, request: &AttachCd) -> Result<(), Refusal> {
         self.authorise(urn, VerbSet::PUT, "change")?;
         let (instance, image) = (self.existing(urn)?, self.image(urn, &request.image)?);
-        self.attach_cd(urn, cd_of(&image).ok_or_else(|| invalid("/image", not_an_iso(&image.urn)))?)?;
+        let position = usize::from(request.drivers);
+        self.attach_cd(
+            urn,
+            DRIVES[position],
+            cd_of(&image).ok_or_else(|| invalid("/image", not_an_iso(&image.urn)))?,
+        )?;
         if instance.rescue().is_some() {
             self.warn(message!(
                 "cd.after-rescue",
                 "instance {} gets the CD when it leaves rescue mode",
                 urn.name()
             ));
-        } else if is_on(&instance) && !instance.extensions.contains_key(CD) {
+        } else if is_on(&instance) && instance.loaded_cds().len() <= position {
             self.warn(message!(
                 "cd.needs-restart",
-                "instance {} was started without a CD drive; restart the instance to give it one",
+                "instance {} was started without this CD drive; restart the instance to add it",
                 urn.name()
             ));
         }
@@ -44,28 +49,29 @@ impl Plan<AttachCd, InstanceSpec> for Planner<'_> {
 }
 
 impl Plan<EjectCd, InstanceSpec> for Planner<'_> {
-    fn plan(&mut self, urn: &Urn, _request: &EjectCd) -> Result<(), Refusal> {
+    fn plan(&mut self, urn: &Urn, request: &EjectCd) -> Result<(), Refusal> {
         self.authorise(urn, VerbSet::PUT, "change")?;
-        if self.existing(urn)?.cd().is_some() { self.set_cd(urn, String::new()) } else { Ok(()) }
+        let drive = DRIVES[usize::from(request.drivers)];
+        if self.existing(urn)?.cd(drive).is_some() { self.set_cd(urn, drive, String::new()) } else { Ok(()) }
     }
 }
 
 impl Planner<'_> {
-    /// Gives the drive the present content of the image that `value` names.
-    pub(super) fn attach_cd(&mut self, urn: &Urn, value: String) -> Result<(), Refusal> {
+    /// Gives a drive the present content of the image that `value` names.
+    pub(super) fn attach_cd(&mut self, urn: &Urn, drive: &str, value: String) -> Result<(), Refusal> {
         let instance = self.existing(urn)?;
-        if instance.extensions.get(CD) == Some(&value) {
-            if instance.cd() == Some(&*self.state().cd_content(self.context.actor, urn, &value)?) {
+        if instance.extensions.get(drive) == Some(&value) {
+            if instance.cd(drive) == Some(&self.state().cd_content(self.context.actor, urn, drive, &value)?) {
                 return Ok(());
             }
             // The image was refreshed or replaced, and a PUT that keeps its name would keep the earlier file.
-            self.set_cd(urn, String::new())?;
+            self.set_cd(urn, drive, String::new())?;
         }
-        self.set_cd(urn, value)
+        self.set_cd(urn, drive, value)
     }
 
-    fn set_cd(&mut self, instance: &Urn, value: String) -> Result<(), Refusal> {
-        self.update(instance, |put| _ = put.extensions.insert(CD.to_owned(), value))
+    fn set_cd(&mut self, instance: &Urn, drive: &str, value: String) -> Result<(), Refusal> {
+        self.update(instance, |put| _ = put.extensions.insert(drive.to_owned(), value))
     }
 
     /// Makes a new boot volume start from `image`. For an ISO image, the volume is blank and records only its firmware and name.
@@ -98,15 +104,25 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Empties the drive of a restored instance if its image cannot be attached any more. A backup holds only the image's name.
+    /// Returns the driver CD for a new Windows instance, if the tenant or the operator has provided one.
+    pub(super) fn default_driver_cd(&self, instance: &Urn) -> Option<String> {
+        let value = cd_of(&*self.image(instance, DEFAULT_DRIVER_IMAGE).ok()?)?;
+        self.state().cd_content(self.context.actor, instance, DRIVER_CD, &value).is_ok().then_some(value)
+    }
+
+    /// Empties each drive of a restored instance if its image cannot be attached any more. A backup holds only the image's name.
     pub(super) fn eject_unavailable_cd(&mut self, instance: &mut PutCommand) {
-        let Some(value) = instance.extensions.get_mut(CD).filter(|value| !value.is_empty()) else { return };
-        if self.state().cd_content(self.context.actor, &instance.urn, value).is_err() {
-            let name = std::mem::take(value);
-            self.warn(message!(
-                "cd.not-restored",
-                "the CD drive is empty, because image {name} is no longer available"
-            ));
+        for drive in DRIVES {
+            let Some(value) = instance.extensions.get_mut(drive).filter(|value| !value.is_empty()) else {
+                continue;
+            };
+            if self.state().cd_content(self.context.actor, &instance.urn, drive, value).is_err() {
+                let name = std::mem::take(value);
+                self.warn(message!(
+                    "cd.not-restored",
+                    "the CD drive is empty, because image {name} is no longer available"
+                ));
+            }
         }
     }
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use rempart_api::backup::RESTORED_FROM;
-use rempart_api::cd::CD;
+use rempart_api::cd::{CD, DRIVER_CD};
 use rempart_api::compute::InstanceSpec;
-use rempart_api::hardware::{IMAGE_PROFILE, PROFILE};
+use rempart_api::hardware::{HardwareProfile, IMAGE_PROFILE, PROFILE};
 use rempart_api::portability::SERIAL;
 use rempart_api::protection::{DELETION_PROTECTION, ON};
 use rempart_api::snapshot::COPIED_FROM;
@@ -161,6 +161,9 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
         if profile.is_some() {
             self.state().check_version(ClusterVersion::WITH_HARDWARE_PROFILES)?;
         }
+        let chosen = profile.as_deref().and_then(HardwareProfile::named).unwrap_or_default();
+        let needs_drivers = !exists && chosen.is_windows() && (chosen.has_emulated_devices() || cd.is_some());
+        let drivers = needs_drivers.then(|| self.default_driver_cd(instance)).flatten();
         self.add_data_volumes(instance, request, &mut volumes)?;
         let zone = request.zone.clone().unwrap_or_else(|| self.default_zone(&volumes));
         let mut spec = spec_with_volumes(&volumes);
@@ -178,6 +181,7 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
             put.annotations.extend(login_name.clone().map(|name| (login::ANNOTATION.to_owned(), name)));
             put.annotations.extend(request.annotations.clone());
             put.extensions.extend(cd.clone().map(|image| (CD.to_owned(), image)));
+            put.extensions.extend(drivers.clone().map(|image| (DRIVER_CD.to_owned(), image)));
             put.extensions.extend(profile.clone().map(|name| (PROFILE.to_owned(), name)));
             put.labels.clone_from(&request.labels);
             planner.add(put, None, request)?;

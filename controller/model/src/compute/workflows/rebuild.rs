@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use rempart_api::cd::CD;
 use rempart_api::compute::InstanceSpec;
 use rempart_api::hardware::{HardwareProfile, IMAGE_PROFILE};
 use rempart_api::settings::is_creation_only;
@@ -83,7 +84,7 @@ impl Plan<Rebuild, InstanceSpec> for Planner<'_> {
         let proposed = image.annotations.get(IMAGE_PROFILE).and_then(|name| HardwareProfile::named(name));
         self.warn_of_other_profile(&instance, proposed.unwrap_or_default());
         if let Some(value) = cd_of(&image) {
-            self.attach_cd(urn, value)?;
+            self.attach_cd(urn, CD, value)?;
             self.warn(message!(
                 "cd.blank-volume",
                 "the new boot volume is blank; install its system on the graphical console"
@@ -130,7 +131,14 @@ impl Planner<'_> {
 
     /// Warns if an instance gets a system that is made for another hardware profile.
     pub(super) fn warn_of_other_profile(&mut self, instance: &Object, needed: HardwareProfile) {
-        if instance.profile() != needed {
+        if instance.profile().is_windows() != needed.is_windows() {
+            self.warn(message!(
+                "hardware.kept-platform",
+                "the instance keeps the hardware profile {}; if the new system needs {}, launch a new instance instead",
+                instance.profile().name(),
+                needed.name()
+            ));
+        } else if instance.profile() != needed {
             self.warn(message!(
                 "hardware.other-profile",
                 "the instance keeps the hardware profile {}; if the new system does not boot, switch to {}",

@@ -1,5 +1,6 @@
 //! The workflows `rescue` and `unrescue`.
 
+use rempart_api::cd::CD;
 use rempart_api::compute::InstanceSpec;
 use rempart_api::rescue::{DEFAULT_IMAGE, Rescue, Unrescue};
 use rempart_api::ssh_key::check_public_keys;
@@ -24,7 +25,7 @@ impl Plan<Rescue, InstanceSpec> for Planner<'_> {
         self.authorise(urn, VerbSet::PUT, "change")?;
         let instance = self.existing(urn)?;
         let system = self.rescue_system(&instance, request)?;
-        let content = self.state().cd_content(self.context.actor, urn, &system.image)?;
+        let content = self.state().cd_content(self.context.actor, urn, CD, &system.image)?;
         let is_same =
             instance.rescue().is_some_and(|current| current.system == system && current.content == content);
         // A repeated request must not interrupt a repair.

@@ -59,6 +59,8 @@ pub struct InstanceDetail {
     pub service: Option<Box<ServiceDetail>>,
     /// The content that the image in the CD drive had when it was attached.
     pub cd: Option<Arc<BlobSpec>>,
+    /// The same for the driver CD.
+    pub driver_cd: Option<Arc<BlobSpec>>,
     /// Set while the instance is in rescue mode.
     pub rescue: Option<Box<RescueMode>>,
 }
@@ -102,11 +104,6 @@ impl InstanceDetail {
         }
     }
 
-    /// Returns the file in the CD drive. A rescue image takes the place of the instance's own CD.
-    pub(crate) fn loaded_cd(&self) -> Option<&Arc<BlobSpec>> {
-        self.rescue.as_ref().map(|rescue| &rescue.content).or(self.cd.as_ref())
-    }
-
     /// Makes the guest stay off, also after a pending change.
     pub(crate) fn stay_off(&mut self) {
         self.power.on = false;
@@ -121,6 +118,12 @@ impl InstanceDetail {
             (None, Some(imported)) => imported.clone(),
             (None, None) => uid.to_string(),
         }
+    }
+
+    /// Changes the instance-id, so that the guest repeats its first-boot setup.
+    pub(crate) fn renew_instance_id(&mut self) {
+        self.reinitialized =
+            Some(self.reinitialized.map_or(NonZeroU16::MIN, |times| times.saturating_add(1)));
     }
 
     /// Returns the encoded UEFI variable store that the guest starts with.
@@ -305,6 +308,7 @@ struct StoredInstance {
     service: Option<Box<ServiceDetail>>,
     cd: Option<Arc<BlobSpec>>,
     rescue: Option<Box<RescueMode>>,
+    driver_cd: Option<Arc<BlobSpec>>,
 }
 
 impl From<StoredInstance> for InstanceDetail {
@@ -332,6 +336,7 @@ impl From<StoredInstance> for InstanceDetail {
             awaited: stored.awaited,
             service: stored.service,
             cd: stored.cd,
+            driver_cd: stored.driver_cd,
             rescue: stored.rescue,
         }
     }
@@ -365,6 +370,7 @@ impl From<InstanceDetail> for StoredInstance {
             awaited: detail.awaited,
             service: detail.service,
             cd: detail.cd,
+            driver_cd: detail.driver_cd,
             rescue: detail.rescue,
         }
     }

@@ -97,7 +97,10 @@ pub(crate) fn shortened_limit_seconds(state: &State, object: &Object, step: Step
             if detail.progress.phase != MigrationPhase::Queued
                 || detail.preflight == Some(Preflight::Requested)
             {
-                return Some(HOST_LIMIT_SECONDS);
+                let stopping = state
+                    .by_uid(detail.subject())
+                    .filter(|_| detail.progress.phase == MigrationPhase::Stopping);
+                return Some(HOST_LIMIT_SECONDS + stopping.map_or(0, |guest| guest.extra_shutdown_seconds()));
             }
             state.transfer_blocker(detail)?.is_stalled(state)
         }

@@ -236,8 +236,9 @@ impl Tx {
         };
         let placement = self.adopted_placement(orphan_host, last);
         let mut object = self.new_object(urn, left.uid, spec.into(), &[Phase::Pending, Phase::Creating]);
-        if orphan_host.detail.report.emulated_leftovers.contains(&left.uid) {
-            object.set_profile(HardwareProfile::Compatible);
+        let profile = orphan_host.detail.report.leftover_profiles.get(&left.uid.to_string());
+        if let Some(profile) = profile.and_then(|name| HardwareProfile::named(name)) {
+            object.set_profile(profile);
         }
         if let Detail::Instance(detail) = &mut object.detail {
             detail.epoch = placement.epoch;

@@ -167,7 +167,7 @@ fn launch(state: &State, pick: u8, choice: Choice) -> Option<WorkflowRequest> {
         "dataVolumes": data_volumes,
         "network": choice.network(),
         "deletionProtection": choice.bits(13, 3) == 7,
-        "hardwareProfile": (choice.0 % 11 < 3).then_some("compatible"),
+        "hardwareProfile": (["compatible", "windows", "windows-virtio"].get(usize::from(choice.0 % 11))),
         "stopped": choice.0 % 5 == 1,
         "reuse": choice.0 % 3 == 1,
         "createWorkspace": choice.0 % 7 == 1,

@@ -1,0 +1,46 @@
+//! The seed of a Windows guest: an OpenStack config drive, which cloudbase-init reads with its default settings.
+//!
+//! It has no network configuration, because Windows uses DHCP on every interface.
+
+use super::{guest, json};
+use crate::desired::Seed;
+use crate::desired::hostname::hostname;
+use crate::disk::{DiskError, scratch};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::process::Command;
+use std::{fs, io};
+
+#[derive(Serialize)]
+struct MetaData<'a> {
+    /// The instance-id. It comes first, for [`super::has_other_instance_id`].
+    uuid: &'a str,
+    hostname: String,
+    public_keys: BTreeMap<usize, &'a String>,
+    admin_pass: Option<&'a str>,
+}
+
+/// Builds the ISO 9660 file system.
+pub(super) fn image(seed: &Seed) -> Result<Vec<u8>, DiskError> {
+    build(seed).map_err(DiskError::ConfigDrive)
+}
+
+fn build(seed: &Seed) -> io::Result<Vec<u8>> {
+    let root = scratch::directory()?;
+    let latest = root.path().join("openstack/latest");
+    fs::create_dir_all(&latest)?;
+    let meta_data = MetaData {
+        uuid: &seed.instance_id,
+        hostname: hostname(&seed.hostname),
+        public_keys: seed.ssh_keys.iter().enumerate().collect(),
+        admin_pass: seed.admin_password.as_deref(),
+    };
+    fs::write(latest.join("meta_data.json"), json(&meta_data)?)?;
+    if !seed.user_data.is_empty() {
+        fs::write(latest.join("user_data"), guest::user_data(&seed.user_data))?;
+    }
+    // Windows reads the Joliet names, and Linux the Rock Ridge ones.
+    scratch::run(
+        Command::new("xorrisofs").args(["-quiet", "-no-pad", "-J", "-r", "-V", "config-2"]).arg(root.path()),
+    )
+}

@@ -1,0 +1,78 @@
+//! Converts the desired state of an instance, and adds the secrets that its guest needs.
+
+use rempart_model::{DesiredInstance, DesiredNic};
+use rempart_proto::agent::v1 as proto;
+
+use super::{blob, firmware, origin, presence, uid_or_empty};
+use crate::pki::Sealer;
+
+pub(in crate::fleet) fn instance(instance: DesiredInstance, sealer: &Sealer) -> proto::Instance {
+    let (hardware, windows) = (instance.hardware, instance.profile.is_windows());
+    proto::Instance {
+        uid: instance.uid.to_string(),
+        generation: instance.generation,
+        epoch: instance.epoch,
+        presence: presence(instance.present),
+        hardware: Some(proto::Hardware {
+            machine: hardware.machine.name().to_owned(),
+            cpu_model: hardware.cpu_model.name().to_owned(),
+            cpu_features: hardware.cpu_features.names().map(str::to_owned).collect(),
+            firmware: firmware(hardware.firmware).into(),
+            vcpus: hardware.vcpus,
+            memory_mib: hardware.memory_mib,
+            disks: hardware
+                .disks
+                .into_iter()
+                .map(|disk| proto::Disk {
+                    volume_uid: disk.volume.to_string(),
+                    slot: disk.slot,
+                    serial: disk.serial(),
+                })
+                .collect(),
+            nics: instance.nics.iter().map(nic).collect(),
+            emulated_devices: instance.profile.has_emulated_devices(),
+            windows,
+            cd_drives: instance
+                .cd_drives
+                .iter()
+                .map(|cd| proto::CdDrive { image: cd.as_deref().map(blob) })
+                .collect(),
+            gpus: hardware.gpus.map(|gpus| proto::GuestGpus { model: gpus.model, count: gpus.count }),
+        }),
+        seed: Some(proto::Seed {
+            admin_password: windows.then(|| sealer.initial_password(instance.uid, &instance.instance_id)),
+            instance_id: instance.instance_id,
+            hostname: instance.hostname,
+            ssh_keys: instance.ssh_keys,
+            user_data: instance.user_data,
+            nics: instance.nics.iter().map(seed_nic).collect(),
+        }),
+        power: Some(proto::Power {
+            on: instance.power.on,
+            generation: instance.power.generation,
+            restart: instance.power.restart,
+        }),
+        request_id: uid_or_empty(instance.request_id),
+        origin: Some(origin(&instance.origin)),
+        rescue: instance.rescue_keys.map(|ssh_keys| proto::Rescue { ssh_keys }),
+        keep_seed: instance.keep_seed,
+        fails_over: instance.fails_over,
+        uefi_variables: instance.uefi_variables,
+        service: None,
+    }
+}
+
+fn seed_nic(nic: &DesiredNic) -> proto::SeedNic {
+    let (ipv4, ipv6) = nic.versions;
+    proto::SeedNic { mac: nic.mac.to_string(), ipv4, ipv6 }
+}
+
+fn nic(nic: &DesiredNic) -> proto::Nic {
+    proto::Nic {
+        uid: nic.uid.to_string(),
+        mac: nic.mac.to_string(),
+        slot: nic.slot,
+        network_uid: nic.network.to_string(),
+        mtu: nic.mtu,
+    }
+}
