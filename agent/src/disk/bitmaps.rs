@@ -3,13 +3,16 @@
 //! While a guest has the file open, its QEMU holds the bitmaps (`vm`); this module uses QEMU's tools on closed files. A process that is
 //! killed leaves them marked as inconsistent, and they can then only be removed.
 
+use super::DiskError;
 use super::nbd::NbdExport;
 use super::tool_image::ToolImage;
 use super::volume::{self, ToolLimits};
 use super::volume_path::VolumePath;
 use serde_json::Value;
+use std::fs::File;
 use std::io;
 use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use uuid::Uuid;
 
@@ -17,6 +20,9 @@ use uuid::Uuid;
 pub(crate) const GRANULARITY: u64 = rempart_vault::CHUNK_BYTES as u64;
 /// The start of the names of our bitmaps. Those of other programs are left alone.
 const PREFIX: &str = "rempart-";
+/// The byte of a qcow2 header that has the flag without which QEMU ignores the file's bitmaps, and that flag.
+const AUTOCLEAR_FLAGS_AT: u64 = 95;
+const HAS_BITMAPS: u8 = 1;
 
 /// The dirty bitmaps of one volume. Calls block.
 pub trait DirtyBitmaps {
@@ -62,6 +68,24 @@ impl FileBitmaps<'_> {
         let mut command = volume::bare_qemu_img("bitmap");
         let _key_guard = self.file.open(command.args(flags), "").map_err(io::Error::other)?;
         volume::run("bitmap", command.arg(name), ToolLimits::SHORT).map_err(io::Error::other)
+    }
+
+    /// Removes all of our bitmaps, even on a full disk.
+    pub(super) fn remove_all(&self) -> io::Result<()> {
+        let is_full = |error: &io::Error| {
+            error.get_ref().and_then(|cause| cause.downcast_ref()).is_some_and(DiskError::is_out_of_space)
+        };
+        match self.prune(None) {
+            // QEMU needs a new cluster for the list of the remaining bitmaps. The format lets a program disown all of them instead,
+            // which leaks their few clusters.
+            Err(error) if is_full(&error) => {
+                let (file, mut flags) = (File::options().read(true).write(true).open(self.file.path)?, [0]);
+                file.read_exact_at(&mut flags, AUTOCLEAR_FLAGS_AT)?;
+                file.write_all_at(&[flags[0] & !HAS_BITMAPS], AUTOCLEAR_FLAGS_AT)?;
+                file.sync_data()
+            }
+            outcome => outcome,
+        }
     }
 }
 

@@ -52,7 +52,7 @@ impl FileVolume {
     }
 
     fn remove_bitmaps(&self) -> Result<(), DiskError> {
-        self.file_bitmaps().prune(None).map_err(DiskError::at(&self.file))
+        self.file_bitmaps().remove_all().map_err(DiskError::at(&self.file))
     }
 
     fn copy(&self, source: &ToolImage, base: Option<&BaseImage>, size_bytes: u64) -> Result<(), DiskError> {

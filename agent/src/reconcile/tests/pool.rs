@@ -1,10 +1,10 @@
 //! A pool that is really full: a tmpfs of a few pages under the volumes, in a mount namespace of the test's own.
 
 use super::*;
+use crate::disk::driver::file::FileVolume;
+use crate::disk::driver::{VolumeContent, VolumeDriver as _};
 use std::process::Command;
 
-const NAME: &str =
-    "reconcile::tests::pool::volume_that_does_not_fit_is_reported_and_created_once_space_is_free";
 /// Set inside of the namespace.
 const IN_NAMESPACE: &str = "REMPART_TEST_OWN_MOUNTS";
 
@@ -13,17 +13,17 @@ fn run(program: &str, arguments: &[&str]) {
     assert!(output.status.success(), "{program} {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-#[test]
-fn volume_that_does_not_fit_is_reported_and_created_once_space_is_free() {
+/// Returns whether this process has its own mounts. Otherwise runs the current test in such a process.
+fn has_own_mounts() -> bool {
     if std::env::var_os(IN_NAMESPACE).is_some() {
-        return tokio::runtime::Runtime::new().unwrap().block_on(run_in_namespace());
+        return true;
     }
     // A namespace is a process's, and so this test runs itself again; its mounts end with it.
     let temp = tempfile::tempdir().unwrap();
     let output = Command::new("unshare")
         .args(["--map-root-user", "--mount"])
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", NAME, "--nocapture"])
+        .args(["--exact", std::thread::current().name().unwrap(), "--nocapture"])
         .env(IN_NAMESPACE, "1")
         .env("TMPDIR", temp.path())
         .output()
@@ -31,9 +31,50 @@ fn volume_that_does_not_fit_is_reported_and_created_once_space_is_free() {
     let (stdout_text, why) =
         (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success() && stdout_text.contains("1 passed"), "{stdout_text}{why}");
+    false
 }
 
-async fn run_in_namespace() {
+#[test]
+fn two_bitmaps_on_a_full_disk_block_neither_a_rollback_nor_a_growth() {
+    if !has_own_mounts() {
+        return;
+    }
+    let (temp, snapshot) = (tempfile::tempdir().unwrap(), Uuid::from_u128(1));
+    let directory = temp.path().to_str().unwrap();
+    for is_rollback in [true, false] {
+        run("mount", &["-t", "tmpfs", "-o", "size=8m", "tmpfs", directory]);
+        let path = temp.path().join("v.qcow2");
+        let (file, driver) = (path.to_str().unwrap(), FileVolume::new(path.clone(), None));
+        driver.create(1 << 30, VolumeContent::Blank).unwrap();
+        run("qemu-io", &["-f", "qcow2", "-c", "write -P 1 0 1M", file]);
+        driver.take_snapshot(snapshot).unwrap();
+        // The agent crashed during a checkpoint. The guest then used up the file's free clusters, and was killed.
+        ["rempart-a", "rempart-b"].into_iter().for_each(|name| driver.bitmaps().unwrap().add(name).unwrap());
+        let writes = (0..8).map(|cluster| format!("write -P 2 {}k 64k", cluster * 64));
+        let commands =
+            writes.chain(["flush".into(), "sigraise 9".into()]).flat_map(|line| ["-c".into(), line]);
+        Command::new("qemu-io").args(["-f", "qcow2"]).args(commands).arg(file).output().unwrap();
+        std::fs::write(temp.path().join("filler"), vec![1; 8 << 20]).unwrap_err();
+        driver.bitmaps().unwrap().prune(None).expect_err("QEMU cannot remove either bitmap");
+
+        if is_rollback { driver.restore_snapshot(snapshot) } else { driver.grow(2 << 30) }.unwrap();
+        run(
+            "qemu-io",
+            &["-f", "qcow2", "-c", if is_rollback { "read -P 1 0 1M" } else { "read -P 2 0 512k" }, file],
+        );
+        assert!(driver.bitmaps().unwrap().names().unwrap().is_empty());
+        run("umount", &[directory]);
+    }
+}
+
+#[test]
+fn volume_that_does_not_fit_is_reported_and_created_once_space_is_free() {
+    if has_own_mounts() {
+        tokio::runtime::Runtime::new().unwrap().block_on(create_on_a_full_disk());
+    }
+}
+
+async fn create_on_a_full_disk() {
     let host = TestHost::new();
     let agent = host.agent("boot-1");
     let volumes = host.volume_file().parent().unwrap().to_path_buf();
