@@ -77,6 +77,14 @@ pub struct Backups {
     bucket_networks: Vec<IpNet>,
 }
 
+/// The files beside the disk in the backup of a boot volume.
+pub struct RestoredFirmware {
+    /// The UEFI variable store.
+    pub uefi_variables: Option<Vec<u8>>,
+    /// swtpm's state file.
+    pub tpm_state: Option<Vec<u8>>,
+}
+
 impl Backups {
     /// Creates the context for `volumes`, on the current Tokio runtime.
     pub fn new(
@@ -220,14 +228,14 @@ impl Backups {
         false
     }
 
-    /// Restores the source backup of a volume of `size_bytes`, and returns the backup's UEFI variable store, if it has
-    /// one. Blocks; must not be called on a runtime thread.
+    /// Restores the source backup of a volume of `size_bytes`, and returns the backup's firmware state.
+    /// Blocks; must not be called on a runtime thread.
     pub fn restore(
         &self,
         volume: Uuid,
         target: RestoreDestination<'_>,
         size_bytes: u64,
-    ) -> Result<Option<Vec<u8>>, DiskError> {
+    ) -> Result<RestoredFirmware, DiskError> {
         let path = &self.volumes.data.volume_file(volume);
         let restoring = async {
             let request = wire::OpenRequest { volume_uid: volume.to_string(), knows_generations: true };
@@ -264,7 +272,7 @@ impl Backups {
         volume: Uuid,
         target: RestoreDestination<'_>,
         size_bytes: u64,
-    ) -> Result<Option<Vec<u8>>, BackupError> {
+    ) -> Result<RestoredFirmware, BackupError> {
         let archive = repositories::open_archive(opened, self).await?;
         let id = BackupId::new(repositories::generation(opened.generation.as_ref())?, opened.taken_unix_ms);
         let missing = RepositoryError::Damaged { path: id.path(), why: "it is missing" };
@@ -275,7 +283,10 @@ impl Backups {
                 RepositoryError::Damaged { path: id.path(), why: "it is larger than its volume" }.into()
             );
         }
-        let variables = archive.uefi_variables(&index).await?;
+        let firmware = RestoredFirmware {
+            uefi_variables: archive.uefi_variables(&index).await?,
+            tpm_state: archive.tpm_state(&index)?,
+        };
         let size = index.head.size_bytes;
         match target {
             RestoreDestination::NewFile(path) => {
@@ -293,6 +304,6 @@ impl Backups {
                 output.finish(size).map_err(BackupError::Volume)?;
             }
         }
-        Ok(variables)
+        Ok(firmware)
     }
 }

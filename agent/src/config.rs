@@ -119,7 +119,7 @@ pub struct Arguments {
     #[arg(long, env = "REMPART_AGENT_BACKUP_MIB_PER_SECOND", default_value_t = 100, value_parser = value::number(1..=u32::MAX))]
     pub backup_mib_per_second: u32,
     /// Days between the backups that read a whole volume to check the tracking of its changes; with 0, every backup does.
-    #[arg(long, env = "REMPART_AGENT_BACKUP_FULL_READ_DAYS", default_value_t = 30)]
+    #[arg(long, env = "REMPART_AGENT_BACKUP_FULL_READ_DAYS", default_value_t = 30, value_parser = value::number(0..=u16::MAX))]
     pub backup_full_read_days: u16,
     /// Comma-separated networks in which tenants' own backup buckets are allowed, with or without TLS, in addition to public
     /// addresses.
@@ -146,6 +146,9 @@ pub struct Arguments {
         default_value = "/var/lib/libvirt/libvirt-guests"
     )]
     pub libvirt_guests_file: PathBuf,
+    /// Directory in which libvirt keeps the TPM state of guests.
+    #[arg(long, env = "REMPART_AGENT_LIBVIRT_SWTPM_DIR", default_value = "/var/lib/libvirt/swtpm")]
+    pub libvirt_swtpm_dir: PathBuf,
     /// Listen address for metrics, served at /metrics; empty to disable.
     #[arg(long, env = "REMPART_AGENT_METRICS_LISTEN", default_value = "127.0.0.1:9465")]
     pub metrics_listen: MetricsListen,

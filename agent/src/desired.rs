@@ -13,9 +13,11 @@ pub mod last_desired;
 pub mod migration;
 pub mod network;
 mod seed;
+mod tpm;
 pub mod wire;
 
 pub use seed::{Seed, SeedNic};
+pub use tpm::VolumeTpm;
 
 /// Position of a desired state in the order of states: see [`Stamp::supersedes`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -222,6 +224,9 @@ pub struct Volume {
     /// The volume's storage pool; `None` for this host's own disk.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub pool: Option<VolumePool>,
+    /// The TPM of the system on the volume.
+    #[serde(default, skip_serializing_if = "VolumeTpm::is_default")]
+    pub tpm: VolumeTpm,
     /// The request that last changed the volume, for logs; `None` if the controller omits it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_id: Option<Uuid>,

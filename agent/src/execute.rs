@@ -18,16 +18,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
+mod firmware_sync;
 mod overlay;
 mod quiesce;
 mod snapshot;
+mod tpm;
 mod tracking;
-mod uefi_sync;
 mod uefi_variables;
 mod volume_access;
 
+pub use firmware_sync::FirmwareSync;
 pub use quiesce::QuiesceError;
-pub use uefi_sync::UefiSync;
 
 /// The ledger, shared between the session that writes it and the core that acts on it. The lock is held across fsync, so take it
 /// only where blocking is allowed.
@@ -181,7 +182,7 @@ impl Executor {
             Action::VerifyBase(blob) => self.disks.verify_image(blob)?,
             Action::CreateVolume { volume, size_bytes, base } => {
                 let origin = base.as_ref().map_or(VolumeOrigin::Blank, VolumeOrigin::Image);
-                self.disks.create_volume(*volume, *size_bytes, origin)?;
+                self.create_volume(*volume, *size_bytes, origin)?;
             }
             Action::GrowVolume { volume, size_bytes } => self.disks.volume(*volume)?.grow(*size_bytes)?,
             Action::GrowRunning { instance, volume, size_bytes } => {
@@ -191,22 +192,15 @@ impl Executor {
                 self.reload_after(&[*volume], self.hypervisor.grow_disk(*instance, *volume, *size_bytes))?;
             }
             Action::CopySnapshot { from, volume, size_bytes, base } => {
-                self.disks.create_volume(
-                    *volume,
-                    *size_bytes,
-                    VolumeOrigin::Snapshot(*from, base.as_ref()),
-                )?;
+                self.create_volume(*volume, *size_bytes, VolumeOrigin::Snapshot(*from, base.as_ref()))?;
             }
             Action::CopyUpload { volume, size_bytes, upload: (container, format) } => {
                 let key = self.ledger.keys().of_source(*volume).ok_or(ActionError::KeyMissing(*volume))?;
-                self.disks.create_volume(
-                    *volume,
-                    *size_bytes,
-                    VolumeOrigin::Upload(container, *format, &key),
-                )?;
+                self.create_volume(*volume, *size_bytes, VolumeOrigin::Upload(container, *format, &key))?;
             }
             Action::RestoreBackup { volume, size_bytes } => {
-                self.disks.create_volume(*volume, *size_bytes, VolumeOrigin::Backup)?;
+                let origin = VolumeOrigin::Backup { keeps_tpm: self.keeps_tpm(*volume) };
+                self.create_volume(*volume, *size_bytes, origin)?;
             }
             Action::MergeOverlay { volume, guest } => self.merge_overlay(*volume, *guest)?,
             Action::Thaw(uid) => self.thaw(*uid)?,
@@ -216,6 +210,7 @@ impl Executor {
             Action::DropSnapshot { snapshot, volumes } => self.drop_snapshot(*snapshot, volumes)?,
             Action::RestoreVolume { volume, restore } => {
                 self.disks.volume(*volume)?.restore_snapshot(restore.snapshot)?;
+                self.roll_tpm_back(*volume, restore.snapshot)?;
                 self.ledger.lock().record_restored(*volume, restore.id)?;
             }
             Action::DeleteVolume(uid) => {
@@ -237,6 +232,7 @@ impl Executor {
             }
             Action::MarkRescue(uid, is_rescue) => self.disks.mark_rescue(*uid, *is_rescue)?,
             Action::Define(guest) => {
+                self.check_in_tpm(guest.uuid, guest.disks.first().map(|disk| disk.volume))?;
                 self.seed_uefi_variables(guest.uuid)?;
                 self.hypervisor.define(guest)?;
                 self.ledger.lock().release_former_volumes(guest.uuid)?;
@@ -252,13 +248,11 @@ impl Executor {
                 return Err(ActionError::HostRefused);
             }
             Action::Start(uid) => {
-                self.volumes_of(*uid).into_iter().try_for_each(|volume| self.prepare_to_open(volume))?;
+                self.prepare_to_start(*uid)?;
                 self.hypervisor.start(*uid)?;
             }
             Action::StartWithGpus(guest, needed) => {
-                self.volumes_of(guest.uuid)
-                    .into_iter()
-                    .try_for_each(|volume| self.prepare_to_open(volume))?;
+                self.prepare_to_start(guest.uuid)?;
                 self.ledger.gpus().assign::<ActionError>(guest.uuid, needed, |gpus| {
                     self.hypervisor.define(&Guest { gpus, ..Guest::clone(guest) })?;
                     Ok(self.hypervisor.start(guest.uuid)?)
@@ -300,11 +294,30 @@ impl Executor {
                 outcome => outcome?,
             },
             Action::PowerOff(uid) => self.hypervisor.power_off(*uid)?,
-            Action::Undefine(uid) => self.hypervisor.undefine(*uid)?,
+            Action::Undefine(uid) => {
+                self.check_in_tpm(*uid, None)?;
+                self.hypervisor.undefine(*uid)?;
+            }
             Action::RemoveSeed(uid) => self.disks.remove_seed(*uid)?,
             Action::RemoveRunDir(uid) => self.disks.remove_run_dir(*uid)?,
         }
         Ok(())
+    }
+
+    fn create_volume(
+        &self,
+        volume: Uuid,
+        size_bytes: u64,
+        origin: VolumeOrigin<'_>,
+    ) -> Result<(), DiskError> {
+        // The TPM's state goes first, so that a volume never exists without it.
+        self.seed_tpm(volume)?;
+        self.disks.create_volume(volume, size_bytes, origin)
+    }
+
+    fn prepare_to_start(&self, guest: Uuid) -> Result<(), ActionError> {
+        self.volumes_of(guest).into_iter().try_for_each(|volume| self.prepare_to_open(volume))?;
+        self.check_out_tpm(guest)
     }
 
     fn networks(&self) -> Result<&Networks, NetworkError> {

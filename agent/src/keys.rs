@@ -3,7 +3,8 @@
 //! The leader sends them with the desired state at the start of each session; customer-managed keys arrive when the tenant supplies
 //! them. Keys are held only in memory, so a restarted agent has none.
 //!
-//! Invariant: a key never appears in the ledger, a log, a program's arguments or a file on disk.
+//! Invariant: a key never appears in the ledger, a log, a program's arguments or a file on disk. The exception is the key of a TPM's
+//! saved state: it protects the storage pool's copies, and is stored beside this host's own, unencrypted one (`disk::tpm`).
 
 use parking_lot::Mutex;
 use rempart_proto::agent::v1::GivenKey;
@@ -72,6 +73,8 @@ pub struct VolumeKeys {
     volumes: Arc<Mutex<BTreeMap<Uuid, KeyCache>>>,
     /// Keys of the encrypted uploads that volumes start from.
     sources: Arc<Mutex<BTreeMap<Uuid, VolumeKey>>>,
+    /// Keys of the TPM states that are saved with volumes.
+    tpms: Arc<Mutex<BTreeMap<Uuid, VolumeKey>>>,
 }
 
 #[derive(Debug)]
@@ -90,6 +93,16 @@ impl VolumeKeys {
     /// Returns the key of the encrypted upload that a volume starts from.
     pub fn of_source(&self, volume: Uuid) -> Option<VolumeKey> {
         self.sources.lock().get(&volume).cloned()
+    }
+
+    /// Stores the key of a volume's TPM state.
+    pub fn learn_tpm(&self, volume: Uuid, key: VolumeKey) {
+        self.tpms.lock().insert(volume, key);
+    }
+
+    /// Returns the key of a volume's TPM state.
+    pub fn of_tpm(&self, volume: Uuid) -> Option<VolumeKey> {
+        self.tpms.lock().get(&volume).cloned()
     }
 
     /// Stores a volume's key.
@@ -120,6 +133,7 @@ impl VolumeKeys {
     /// Removes and returns the key of a deleted volume, if any.
     pub fn forget(&self, volume: Uuid) -> Option<VolumeKey> {
         self.sources.lock().remove(&volume);
+        self.tpms.lock().remove(&volume);
         self.volumes.lock().remove(&volume).map(|held| held.key)
     }
 }

@@ -13,13 +13,14 @@
 //!   volumes/<uid>.rbd                   a link to the connection through which a volume in Ceph is reached (see `disk::volumes`)
 //!   volumes/<uid>.qcow2.overlay         a guest's writes during a live migration (see `disk::overlay`)
 //!   volumes/<uid>.changes               the chunks that changed between backups (see `disk::changes`)
-//!   volumes/<uid>.nvram/          0700  UEFI variables of a boot volume and its snapshots (see `disk::saved_variables`)
+//!   volumes/<uid>.nvram/          0700  UEFI variables and TPM states of a boot volume (see `disk::saved_variables`)
 //!   captures/<volume>.<image>.qcow2  0700  copies of volumes to be uploaded as images; files 0600
 //!   pools/<name>/                 0700  connections to Ceph, written by `rempart-agent ceph`
 //!   seeds/<uid>.img               0711
 //!   quarantine/<uid>/             0700  orphans quarantined on an operator's order (see `orphans`)
 //!   backup.sock                         the volume that is being backed up, for this agent to read
 //!   guests/<uid>/                 0711  serial.log, serial.sock, nvram: made by the hypervisor
+//!   guests/<uid>/tpm-lease.json         the volume that the guest's TPM belongs to (see `disk::tpm`)
 //! ```
 //!
 //! Invariants: no string from a tenant, nor any other string that is not a UUID, becomes part of a path; two agents never share a
@@ -46,6 +47,8 @@ const SOCKET_NAME_BYTES: usize = 16;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DataDir {
     root: PathBuf,
+    /// The directory in which libvirt runs swtpm. AppArmor allows it no other, so it is outside the data directory.
+    swtpm: PathBuf,
 }
 
 /// Proof that this process owns the data directory; the lock is released on drop.
@@ -91,7 +94,14 @@ pub enum LayoutError {
 impl DataDir {
     /// Creates the handle without touching the directory. `root` should be absolute: QEMU has another working directory.
     pub fn new(root: impl Into<PathBuf>) -> Self {
-        Self { root: root.into() }
+        let root = root.into();
+        Self { swtpm: root.join("swtpm"), root }
+    }
+
+    /// Sets the directory in which libvirt keeps the state of TPMs.
+    #[must_use]
+    pub fn with_swtpm_dir(self, swtpm: PathBuf) -> Self {
+        Self { swtpm, ..self }
     }
 
     /// Creates missing directories, checks the path length, and takes the lock.
@@ -246,6 +256,11 @@ impl DataDir {
     /// Returns an instance's directory for sockets, serial log and firmware variables.
     pub fn run_dir(&self, instance: Uuid) -> PathBuf {
         self.guests_dir().join(instance.hyphenated().to_string())
+    }
+
+    /// Returns libvirt's directory for the TPM of an instance.
+    pub fn swtpm_dir(&self, instance: Uuid) -> PathBuf {
+        self.swtpm.join(instance.hyphenated().to_string())
     }
 }
 

@@ -264,6 +264,14 @@ impl Ledger {
         self.commit(self.stamp.clone(), vec![LedgerChange::Volume(record.into())])
     }
 
+    /// Records that a volume has a TPM.
+    pub fn record_tpm(&mut self, volume: Uuid) -> Result<(), LedgerError> {
+        let record = self.content.volumes.get(&volume).filter(|record| !record.volume.tpm.exists);
+        let Some(mut record) = record.map(|record| VolumeRecord::clone(record)) else { return Ok(()) };
+        record.volume.tpm.exists = true;
+        self.commit(self.stamp.clone(), vec![LedgerChange::Volume(record.into())])
+    }
+
     /// Records whether the last accepted desired state requests a full inventory.
     pub fn request_inventory(&mut self, requested: bool) {
         let stamp = self.stamp.clone().filter(|_| requested);

@@ -12,7 +12,7 @@ use rempart_agent::disk::image::ImageStore;
 use rempart_agent::disk::local::LocalDisks;
 use rempart_agent::disk::usage;
 use rempart_agent::disk::volumes::Volumes;
-use rempart_agent::execute::{Executor, SharedLedger, UefiSync};
+use rempart_agent::execute::{Executor, FirmwareSync, SharedLedger};
 use rempart_agent::fencing::{self, Fencing};
 use rempart_agent::gpus::{self, Gpus};
 use rempart_agent::guest_metrics;
@@ -134,7 +134,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         None => None,
     };
     let data_dir = std::path::absolute(&arguments.data_dir)?;
-    let data = DataDir::new(data_dir);
+    let data = DataDir::new(data_dir).with_swtpm_dir(arguments.libvirt_swtpm_dir);
     let _lock = data.prepare()?;
     let image_dir = std::path::absolute(arguments.image_dir.unwrap_or_else(|| data.images_dir()))?;
     std::fs::create_dir_all(&image_dir).with_context(|| format!("{}", image_dir.display()))?;
@@ -223,7 +223,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     };
     fencing::SubstituteWatches::spawn(executor.clone(), volumes.clone())?;
     fencing::spawn_link_cleaner(ledger.clone(), volumes.clone())?;
-    UefiSync::spawn(executor.clone())?;
+    FirmwareSync::spawn(executor.clone())?;
     let (core, notify, observations) =
         Reconciler::new(executor.clone(), Duration::from_secs(arguments.look_every_seconds));
     ServiceMonitor::spawn(ledger.clone(), hypervisor.clone(), notify.clone())?;

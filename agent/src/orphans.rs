@@ -286,6 +286,7 @@ fn execute_order(
             quarantine(&volume, &quarantined)?;
             quarantine(&data.rbd_link(uid), &quarantined.with_extension("rbd"))?;
             quarantine(&data.seed_file(uid), &quarantine_dir.join("seed.img"))?;
+            crate::disk::tpm::working_copy::move_to_run_dir(data, uid)?;
             // Move the directory first: undefining the domain would delete its firmware variables.
             quarantine(&data.run_dir(uid), &quarantine_dir.join("guest"))?;
             let captures = capture::list(&data.captures_dir())?;

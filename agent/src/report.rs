@@ -231,6 +231,7 @@ fn volume(
         }
         Some(presence) => Some(Arc::new(wire::VolumeObserved {
             locked,
+            has_tpm: desired.tpm.exists,
             uid: uid.to_string(),
             generation: desired.generation,
             epoch: desired.epoch,

@@ -402,6 +402,7 @@ fn accept(context: &SessionContext, message: wire::Desired) -> Result<bool, Sess
     // Store the keys before any step that needs them is planned.
     door::keys(&message).for_each(|(volume, key)| context.ledger.keys().learn(volume, key));
     door::source_keys(&message).for_each(|(volume, key)| context.ledger.keys().learn_source(volume, key));
+    door::tpm_keys(&message).for_each(|(volume, key)| context.ledger.keys().learn_tpm(volume, key));
     let desired = door::desired(message).map_err(SessionEnd::Stale)?;
     for invalid in &desired.invalid {
         tracing::error!(object = ?invalid.object, why = invalid.reason, "rejected an invalid object");

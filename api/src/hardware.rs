@@ -21,7 +21,7 @@ pub enum HardwareProfile {
     Virtio,
     /// For systems without virtio drivers: the boot volume is a SATA disk, and the NICs are Intel e1000e.
     Compatible,
-    /// Like `Compatible`, with Secure Boot, Hyper-V enlightenments and a config drive for cloudbase-init.
+    /// Like `Compatible`, with Secure Boot, a TPM, Hyper-V enlightenments and a config drive for cloudbase-init.
     Windows,
     /// Like `Windows`, for a system that has the virtio drivers.
     WindowsVirtio,

@@ -67,6 +67,7 @@ mod status;
 pub mod storage;
 pub mod tenancy;
 mod timestamp;
+pub mod tpm;
 pub mod trace;
 mod urn;
 pub mod user;

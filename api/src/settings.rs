@@ -31,7 +31,7 @@ const ALTERNATIVES: [&[&str]; 2] =
 /// Returns whether an extension gives the source or identity with which a resource was created. Backups and exports record those in
 /// their own way, and copy every other extension, including later ones.
 pub fn is_creation_only(extension: &str) -> bool {
-    [snapshot::COPIED_FROM, backup::RESTORED_FROM].contains(&extension)
+    [snapshot::COPIED_FROM, backup::RESTORED_FROM, crate::tpm::TPM_STATE].contains(&extension)
         || portability::EXTENSIONS.contains(&extension)
 }
 

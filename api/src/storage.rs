@@ -106,6 +106,9 @@ pub struct VolumeStatus {
     /// Whether the volume's host lacks its customer-managed key. A running guest keeps its access; other operations wait for the key.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub locked: bool,
+    /// Whether a TPM belongs to the volume, because a Windows instance has booted from it or from its source.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub tpm: bool,
 }
 
 /// Request body of `POST /providers/rempart.storage/v1/{path of the block storage}/unlock`. `Debug` omits the key.

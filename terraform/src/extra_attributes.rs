@@ -7,6 +7,7 @@
 //! ```
 
 use rempart_api::Kind;
+use rempart_api::tpm::{NEW, TPM_STATE};
 
 use crate::diagnostics::{at, error};
 use crate::kinds::Resource;
@@ -155,6 +156,13 @@ pub fn validate(resource: &Resource, config: &Object, can_leave_no_trace: bool) 
             "source_file",
             error("An image requires exactly one source: a file or a volume, or a URL", detail),
         ));
+    }
+    if let Some(Value::Object(extensions)) = config.get("extensions")
+        && extensions.get(TPM_STATE).and_then(Value::text).is_some_and(|value| value != NEW)
+    {
+        let detail = "A TPM state is secret, and plans would show it. Import the volume with rempart import, and then into Terraform.";
+        faults
+            .push(at("extensions", error(format!("{TPM_STATE} can only be \"{NEW}\" in Terraform"), detail)));
     }
     faults.extend(first_boot::validate(config));
     faults.extend(protection::validate(config));

@@ -43,6 +43,7 @@ fn forged_report(guest: &Value, generation: u64, disk: &Value, sequence: u64) ->
         service: None,
     };
     let disk = VolumeObserved {
+        has_tpm: false,
         uid: text(disk),
         generation: 1,
         epoch: 1,

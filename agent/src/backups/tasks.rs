@@ -7,7 +7,7 @@ use crate::disk::snapshot_reader::SnapshotReader;
 use rempart_proto::backup::v1 as wire;
 use rempart_proto::backup::v1::report_request::Event;
 use rempart_vault::index::{IndexHeader, InstanceConfig};
-use rempart_vault::{BackupId, BackupOutcome, GcOutcome, Lineage};
+use rempart_vault::{BackupId, BackupOutcome, GcOutcome, Lineage, SourceDisk as _};
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
@@ -36,10 +36,14 @@ impl Backups {
             let lineage = generation.map(|generation| Lineage { generation, base });
             let verifies_tracking =
                 lineage.is_some_and(|lineage| full_reads::is_due(lineage, volume, self.full_read_days));
-            let open =
-                move |driver| SnapshotReader::for_backup(driver, snapshot, &socket, base, verifies_tracking);
+            let volumes = self.volumes.clone();
+            let open = move |driver| {
+                let tpm = volumes.tpms().in_snapshot(volume, snapshot).map_err(io::Error::other)?;
+                let reader = SnapshotReader::for_backup(driver, snapshot, &socket, base, verifies_tracking)?;
+                Ok(reader.with_tpm_state(tpm.and_then(|tpm| tpm.file())))
+            };
             let source = self.with_driver(volume, open).await?;
-            let size_bytes = source.size_bytes;
+            let (size_bytes, has_tpm) = (source.size_bytes, source.tpm_state().is_some());
             // Without a generation, a new size cannot be reported, and the controllers would restore to a volume that is too small.
             if generation.is_none() && size_bytes > disk.size_bytes {
                 return Err(BackupError::VolumeGrew);
@@ -51,10 +55,14 @@ impl Backups {
                 size_bytes,
                 machine: instance.clone(),
                 has_uefi_variables: false,
+                tpm_state: None,
                 recipient: None,
                 record: generation.map(|_| task.record.clone()),
             };
             let stats = repository.take(head, lineage, source, Some(self.rate_limit)).await?;
+            if stats.untracked_chunks > 0 {
+                self.with_driver(volume, |driver| driver.forget_changes().map_err(io::Error::other)).await?;
+            }
             if let Some(generation) = generation {
                 self.with_driver(volume, move |driver| {
                     driver.record_backup(snapshot, generation).map_err(io::Error::other)
@@ -65,6 +73,7 @@ impl Backups {
             stored.reads.push(wire::DiskRead {
                 bytes: stats.read_bytes,
                 found_untracked_changes: stats.untracked_chunks > 0,
+                has_tpm,
             });
             stored.new_bytes += stats.new_bytes;
             stored.sizes_bytes.push(size_bytes);

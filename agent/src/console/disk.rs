@@ -92,10 +92,7 @@ impl DiskDownloads {
 
     /// Starts reading the requested part.
     pub(super) fn open(&self, request: &DiskPart) -> Result<DiskStream, Close> {
-        let uid = |text: &str| {
-            Uuid::try_parse(text).map_err(|_| close(Reason::Failed, "the disk ID is not a valid UUID"))
-        };
-        let (volume, snapshot) = (uid(&request.volume_uid)?, uid(&request.snapshot_uid)?);
+        let (volume, snapshot) = uids(request)?;
         let Some(number) = self.free.lock().pop() else {
             let message = format!(
                 "this host is already serving its maximum of {MAX_DOWNLOADS} disk downloads; try again later"
@@ -113,6 +110,21 @@ impl DiskDownloads {
             }
         });
         Ok(DiskStream { pieces, failed: false })
+    }
+
+    /// Returns the TPM state that belongs to a disk, as JSON; nothing if it has none.
+    pub(super) async fn tpm_state(&self, request: &DiskPart) -> Result<Vec<u8>, Close> {
+        let ((volume, snapshot), volumes) = (uids(request)?, self.volumes.clone());
+        let read = move || {
+            let state = volumes.tpms().in_snapshot(volume, snapshot).map_err(io::Error::other)?;
+            Ok(state.map(|state| serde_json::to_vec(&state)).transpose()?.unwrap_or_default())
+        };
+        tokio::task::spawn_blocking(read).await.map_err(io::Error::other).and_then(|read| read).map_err(
+            |error| {
+                tracing::warn!(%volume, %snapshot, %error, "cannot read the TPM state");
+                close(Reason::Failed, "the TPM state is currently unreadable")
+            },
+        )
     }
 
     fn read(
@@ -161,6 +173,14 @@ impl DiskDownloads {
         files.truncate(CACHED_FILES);
         Ok((export, file))
     }
+}
+
+/// Returns the volume and the snapshot that a request names.
+fn uids(request: &DiskPart) -> Result<(Uuid, Uuid), Close> {
+    let uid = |text: &str| {
+        Uuid::try_parse(text).map_err(|_| close(Reason::Failed, "the disk ID is not a valid UUID"))
+    };
+    Ok((uid(&request.volume_uid)?, uid(&request.snapshot_uid)?))
 }
 
 /// Reads a part piece by piece, until it is complete or `take` returns false.

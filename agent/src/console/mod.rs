@@ -166,10 +166,14 @@ impl Consoles {
     }
 
     async fn find(&self, request: &OpenConsole) -> Result<(ConsoleOutput, ConsoleInput), Close> {
-        if request.kind() == ConsoleKind::Disk {
+        if matches!(request.kind(), ConsoleKind::Disk | ConsoleKind::TpmState) {
             let part = request.disk.as_ref();
             let part = part.ok_or_else(|| close(Reason::Failed, "the leader specified no disk"))?;
-            return Ok((ConsoleOutput::Disk(self.disks.open(part)?), ConsoleInput::None));
+            let output = match request.kind() {
+                ConsoleKind::Disk => ConsoleOutput::Disk(self.disks.open(part)?),
+                _ => ConsoleOutput::Log(self.disks.tpm_state(part).await?),
+            };
+            return Ok((output, ConsoleInput::None));
         }
         let off = || close(Reason::GuestOff, "the instance is off; start it first");
         let guest = Uuid::parse_str(&request.instance_uid)
@@ -234,7 +238,7 @@ impl Consoles {
                 })?;
                 Ok((ConsoleOutput::Log(encoded.into_bytes()), ConsoleInput::None))
             }
-            ConsoleKind::Disk | ConsoleKind::Unspecified => {
+            ConsoleKind::Disk | ConsoleKind::TpmState | ConsoleKind::Unspecified => {
                 Err(close(Reason::Failed, "the instance's host does not support this type of console"))
             }
         }

@@ -137,9 +137,18 @@ pub fn keys(message: &wire::Desired) -> impl Iterator<Item = (Uuid, VolumeKey)> 
     let key = |volume: &wire::Volume| {
         Some((uid(&volume.uid).ok()?, VolumeKey::new(&volume.encryption.as_ref()?.key)?))
     };
-    let incoming =
-        message.migrations.iter().flat_map(|list| &list.migrations).flat_map(|migration| &migration.volumes);
-    message.volumes.iter().chain(incoming).filter_map(key)
+    own_and_incoming_volumes(message).filter_map(key)
+}
+
+/// Returns the keys of the TPM states of the volumes in a message.
+pub fn tpm_keys(message: &wire::Desired) -> impl Iterator<Item = (Uuid, VolumeKey)> {
+    own_and_incoming_volumes(message)
+        .filter_map(|volume| Some((uid(&volume.uid).ok()?, VolumeKey::new(&volume.tpm.as_ref()?.key)?)))
+}
+
+fn own_and_incoming_volumes(message: &wire::Desired) -> impl Iterator<Item = &wire::Volume> {
+    let migrations = message.migrations.iter().flat_map(|list| &list.migrations);
+    message.volumes.iter().chain(migrations.flat_map(|migration| &migration.volumes))
 }
 
 /// Returns the keys of the encrypted uploads that the volumes in a message start from.
@@ -221,6 +230,7 @@ fn volume(message: wire::Volume) -> Result<Volume, String> {
             .transpose()?,
         copied_from: message.copied_from.map(copy_source).transpose()?,
         from_backup: message.from_backup,
+        tpm: message.tpm.unwrap_or_default().into(),
         pool: message
             .pool
             .map(|pool| uid(&pool.id).map(|id| VolumePool { name: pool.name, id, made: pool.made }))

@@ -48,7 +48,7 @@ pub trait VolumeDriver: Send + Sync {
     fn create(&self, size_bytes: u64, content: VolumeContent<'_>) -> Result<(), DiskError>;
     /// Grows the volume.
     fn grow(&self, size_bytes: u64) -> Result<(), DiskError>;
-    /// Deletes the volume with its snapshots, its UEFI variables and the remains of interrupted steps.
+    /// Deletes the volume with its snapshots, its firmware state and the remains of interrupted steps.
     fn delete(&self) -> Result<(), DiskError>;
     /// Returns the volume's current content.
     fn open(&self) -> Result<ToolImage, DiskError>;
@@ -70,10 +70,10 @@ pub trait VolumeDriver: Send + Sync {
     /// Returns a snapshot's content. A guest may have the volume open.
     fn open_snapshot(&self, snapshot: Uuid) -> Result<SnapshotView, DiskError>;
 
-    /// Returns the encoded UEFI variables that were saved with the volume, if any.
-    fn uefi_variables(&self, point: SavePoint) -> Result<Option<String>, DiskError>;
-    /// Saves encoded UEFI variables durably, or deletes the saved ones if `encoded` is `None`.
-    fn save_uefi_variables(&self, point: SavePoint, encoded: Option<&str>) -> Result<(), DiskError>;
+    /// Returns the encoded UEFI variables or TPM state that were saved with the volume, if any.
+    fn firmware_state(&self, point: SavePoint) -> Result<Option<String>, DiskError>;
+    /// Saves encoded UEFI variables or a TPM state durably, or deletes the saved ones if `encoded` is `None`.
+    fn save_firmware_state(&self, point: SavePoint, encoded: Option<&str>) -> Result<(), DiskError>;
 
     /// Returns sorted ranges that include all of a snapshot's data; `None` if NBD's block status reports them.
     fn written_ranges(&self, _snapshot: Uuid) -> Result<Option<Vec<Range<u64>>>, DiskError> {
@@ -86,6 +86,11 @@ pub trait VolumeDriver: Send + Sync {
         _base: Generation,
     ) -> Result<Option<Vec<Range<u64>>>, DiskError> {
         Ok(None)
+    }
+    /// Discards the record of changes after it has proved wrong, so that no backup builds on an older one by it. A driver that knows only
+    /// the changes since the newest backup has nothing to discard.
+    fn forget_changes(&self) -> Result<(), DiskError> {
+        Ok(())
     }
     /// Returns the volume's dirty bitmaps, for use while no guest has it open; `None` if the storage tracks changes without them.
     fn bitmaps(&self) -> Option<Box<dyn DirtyBitmaps + '_>> {

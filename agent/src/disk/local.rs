@@ -6,6 +6,7 @@ use super::image::{ImageState, ImageStore};
 use super::pool::{self, PoolLink};
 use super::saved_variables::{SavePoint, SavedVariables};
 use super::tool_image::ToolImage;
+use super::tpm::{self, TpmState, Tpms};
 use super::volumes::Volumes;
 use super::{
     DiskError, GuestFiles, ImageCache, VolumeOrigin, VolumeStore, capture, seed, uefi_variables, usage,
@@ -62,8 +63,8 @@ impl LocalDisks {
         if view.size_bytes > size_bytes {
             return Err(DiskError::SnapshotTooLarge { snapshot_bytes: view.size_bytes, size_bytes });
         }
-        let variables = source.uefi_variables(SavePoint::Snapshot(from.snapshot))?;
-        target.save_uefi_variables(SavePoint::Initial, variables.as_deref())?;
+        let variables = source.firmware_state(SavePoint::Snapshot(from.snapshot))?;
+        target.save_firmware_state(SavePoint::Initial, variables.as_deref())?;
         let base = base.map(|blob| self.verified(blob)).transpose()?;
         let (source, visible_bytes) = (&view.image, view.visible_bytes);
         target.create(size_bytes, VolumeContent::Copy { source, visible_bytes, base: base.as_ref() })
@@ -74,14 +75,19 @@ impl LocalDisks {
         volume: Uuid,
         target: &dyn VolumeDriver,
         size_bytes: u64,
+        keeps_tpm: bool,
     ) -> Result<(), DiskError> {
         target.create(
             size_bytes,
             VolumeContent::Restore(&|destination| {
-                let variables = self.backups.restore(volume, destination, size_bytes)?;
-                let encoded = variables.as_deref().map(uefi_variables::encode).transpose();
+                let firmware = self.backups.restore(volume, destination, size_bytes)?;
+                let encoded = firmware.uefi_variables.as_deref().map(uefi_variables::encode).transpose();
                 let encoded = encoded.map_err(|error| DiskError::RestoreFailed(error.to_string()))?;
-                target.save_uefi_variables(SavePoint::Initial, encoded.as_deref())
+                if let Some(file) = firmware.tpm_state.filter(|_| keeps_tpm) {
+                    let state = TpmState::new(&file, encoded.clone().unwrap_or_default());
+                    self.volumes.tpms().replace(volume, state)?;
+                }
+                target.save_firmware_state(SavePoint::Initial, encoded.as_deref())
             }),
         )
     }
@@ -116,21 +122,21 @@ impl VolumeStore for LocalDisks {
     ) -> Result<(), DiskError> {
         let target = self.volumes.driver(volume)?;
         let created = match origin {
-            VolumeOrigin::Blank => return target.create(size_bytes, VolumeContent::Blank),
+            VolumeOrigin::Blank => target.create(size_bytes, VolumeContent::Blank),
             VolumeOrigin::Image(blob) => {
-                return target.create(size_bytes, VolumeContent::Image(&self.verified(blob)?));
+                self.verified(blob).and_then(|base| target.create(size_bytes, VolumeContent::Image(&base)))
             }
-            VolumeOrigin::Upload(container, format, key) => {
-                let source = &ToolImage::upload(&self.verified(container)?.file, format, key);
-                return target.create(
-                    size_bytes,
-                    VolumeContent::Copy { source, visible_bytes: size_bytes, base: None },
-                );
-            }
+            VolumeOrigin::Upload(container, format, key) => self.verified(container).and_then(|container| {
+                let source = &ToolImage::upload(&container.file, format, key);
+                target
+                    .create(size_bytes, VolumeContent::Copy { source, visible_bytes: size_bytes, base: None })
+            }),
             VolumeOrigin::Snapshot(from, base) => self.copy_snapshot(from, &*target, size_bytes, base),
-            VolumeOrigin::Backup => self.restore_backup(volume, &*target, size_bytes),
+            VolumeOrigin::Backup { keeps_tpm } => {
+                self.restore_backup(volume, &*target, size_bytes, keeps_tpm)
+            }
         };
-        // A local volume without a file is never deleted, so its UEFI variables would stay.
+        // A local volume without a file is never deleted, so its firmware state would stay.
         if created.is_err() && matches!(target.observe(), Ok(None)) {
             _ = SavedVariables::of(&self.volumes.data.volume_file(volume)).delete();
         }
@@ -233,7 +239,14 @@ impl GuestFiles for LocalDisks {
         uefi_variables::seed(&run_dir, encoded, &firmware.variables_template).map_err(DiskError::at(&run_dir))
     }
 
+    fn tpms(&self) -> Option<Tpms<'_>> {
+        Some(self.volumes.tpms())
+    }
+
     fn remove_run_dir(&self, instance: Uuid) -> Result<(), DiskError> {
+        // The run directory goes last, because the plan repeats this step only while it exists.
+        let data = &self.volumes.data;
+        tpm::working_copy::delete(data, instance).map_err(DiskError::at(&data.swtpm_dir(instance)))?;
         let path = self.volumes.data.run_dir(instance);
         durable::or_missing(fs::remove_dir_all(&path)).map(drop).map_err(DiskError::at(&path))
     }

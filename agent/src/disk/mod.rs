@@ -33,6 +33,7 @@ pub mod snapshot_reader;
 pub mod snapshots;
 pub mod source;
 pub mod tool_image;
+pub mod tpm;
 pub mod uefi_variables;
 pub mod usage;
 pub mod volume;
@@ -76,7 +77,10 @@ pub enum VolumeOrigin<'a> {
     /// A verified LUKS container, with the format of the image in it and its key.
     Upload(&'a Blob, ImageFormat, &'a VolumeKey),
     /// The backup that the controllers specify.
-    Backup,
+    Backup {
+        /// Whether the volume gets the TPM in the backup, if there is one.
+        keeps_tpm: bool,
+    },
 }
 
 /// Images on their way from the controllers, and captures of volumes on their way to them.
@@ -118,7 +122,11 @@ pub trait GuestFiles {
     fn create_run_dir(&self, instance: Uuid) -> Result<(), DiskError>;
     /// Writes the encoded UEFI variable store into the run directory, unless the guest already has one.
     fn seed_uefi_variables(&self, instance: Uuid, encoded: &str) -> Result<(), DiskError>;
-    /// Deletes the run directory and its contents, if it exists.
+    /// Returns the TPMs of this host's guests; `None` if its guests are simulated.
+    fn tpms(&self) -> Option<tpm::Tpms<'_>> {
+        None
+    }
+    /// Deletes the run directory and libvirt's copy of the TPM state, if they exist.
     fn remove_run_dir(&self, instance: Uuid) -> Result<(), DiskError>;
 
     /// Returns whether a guest is marked as possibly having frozen file systems.
@@ -218,6 +226,20 @@ pub enum DiskError {
     /// The seed of a Windows guest could not be built.
     #[error("cannot build the config drive: {0}")]
     ConfigDrive(io::Error),
+    /// A volume has a TPM, but no intact copy of its state.
+    #[error(
+        "the TPM state of volume {0} is missing or damaged, both in libvirt's directory and beside the volume"
+    )]
+    TpmLost(Uuid),
+    /// swtpm could not manufacture a TPM.
+    #[error("cannot create a TPM: {0}")]
+    TpmNotCreated(io::Error),
+    /// The crypto library failed.
+    #[error("cannot encrypt the TPM state of volume {0}")]
+    TpmNotEncrypted(Uuid),
+    /// No controller has sent the key of a volume's TPM state since the agent started.
+    #[error("no controller has sent the key for the TPM state of volume {0} yet")]
+    TpmKeyMissing(Uuid),
     /// A directory could not be made.
     #[error(transparent)]
     Layout(#[from] crate::layout::LayoutError),

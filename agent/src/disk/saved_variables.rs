@@ -1,12 +1,14 @@
-//! UEFI variable stores that are saved next to a boot volume's file, and so are in its storage pool if it has one.
+//! UEFI variable stores and TPM states that are saved next to a boot volume's file, and so are in its storage pool if it has one.
 //!
 //! ```text
 //!   <uid>.nvram/<snapshot>   the variables at the time of a snapshot, for backups and clones
 //!   <uid>.nvram/initial      the variables of the backup or snapshot that the volume was created from
 //!   <uid>.nvram/guest-<uid>  the latest variables of a guest that boots from the volume; 0.3.0 ignores them
+//!   <uid>.nvram/tpm          the latest state of the volume's TPM
+//!   <uid>.nvram/tpm-<snapshot>  its state at the time of a snapshot
 //! ```
 //!
-//! The files are encoded as in [`super::uefi_variables`]. Most volumes have no such directory.
+//! The files are encoded as in [`super::uefi_variables`] and [`super::tpm`]. Most volumes have no such directory.
 //!
 //! Invariant: variables are written before the snapshot or volume that they belong to exists, and deleted before it.
 
@@ -31,6 +33,8 @@ pub enum SavePoint {
     Snapshot(Uuid),
     /// The present, for the instance with this uid.
     Guest(Uuid),
+    /// The state of the TPM instead of variables: at a snapshot, or else at present.
+    Tpm(Option<Uuid>),
 }
 
 impl std::fmt::Display for SavePoint {
@@ -39,6 +43,8 @@ impl std::fmt::Display for SavePoint {
             Self::Initial => f.write_str("initial"),
             Self::Snapshot(uid) => uid.fmt(f),
             Self::Guest(uid) => write!(f, "guest-{uid}"),
+            Self::Tpm(None) => f.write_str("tpm"),
+            Self::Tpm(Some(snapshot)) => write!(f, "tpm-{snapshot}"),
         }
     }
 }

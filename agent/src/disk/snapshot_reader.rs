@@ -21,6 +21,7 @@ pub(crate) struct SnapshotReader {
     changed: Option<Vec<Range<u64>>>,
     verifies_tracking: bool,
     uefi_variables: Option<Vec<u8>>,
+    tpm_state: Option<Vec<u8>>,
 }
 
 impl SnapshotReader {
@@ -43,6 +44,7 @@ impl SnapshotReader {
             changed: None,
             verifies_tracking: false,
             uefi_variables: None,
+            tpm_state: None,
         })
     }
 
@@ -61,7 +63,7 @@ impl SnapshotReader {
             })
         });
         let encoded = driver
-            .uefi_variables(super::saved_variables::SavePoint::Snapshot(snapshot))
+            .firmware_state(super::saved_variables::SavePoint::Snapshot(snapshot))
             .map_err(io::Error::other)?;
         // Damaged variables are left out, so that the disk is still backed up.
         let uefi_variables =
@@ -77,6 +79,11 @@ impl SnapshotReader {
             uefi_variables,
             ..Self::open(driver, snapshot, socket)?
         })
+    }
+
+    /// Adds the state of the volume's TPM to the backup.
+    pub(crate) fn with_tpm_state(self, tpm_state: Option<Vec<u8>>) -> Self {
+        Self { tpm_state, ..self }
     }
 
     /// Returns the size with which the snapshot is shown, and the ranges of it that may hold data, without reading them.
@@ -103,6 +110,10 @@ impl SourceDisk for SnapshotReader {
 
     fn uefi_variables(&self) -> Option<Vec<u8>> {
         self.uefi_variables.clone()
+    }
+
+    fn tpm_state(&self) -> Option<Vec<u8>> {
+        self.tpm_state.clone()
     }
 
     fn verifies_tracking(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Reads and writes the UEFI variable store of a guest, which travels gzip-compressed and base64-encoded.
 //!
-//! Invariants: an existing store is overwritten only for a new boot volume; only the guest's firmware interprets its content.
+//! Invariants: an existing store is overwritten only together with a TPM state; only the guest's firmware interprets its content.
 
 use crate::durable;
 use base64::Engine as _;
@@ -61,11 +61,14 @@ fn read_bounded(source: impl Read) -> io::Result<Vec<u8>> {
 
 /// Writes the store unless the guest has one, or it does not fit the firmware's `template`.
 pub fn seed(run_dir: &Path, encoded: &str, template: &Path) -> io::Result<()> {
+    if run_dir.join(FILE).try_exists()? { Ok(()) } else { replace(run_dir, encoded, template).map(drop) }
+}
+
+/// Replaces the store of a guest that is off. Returns false instead if the new one does not fit the firmware's `template`.
+pub(super) fn replace(run_dir: &Path, encoded: &str, template: &Path) -> io::Result<bool> {
     let path = run_dir.join(FILE);
-    if path.try_exists()? {
-        return Ok(());
-    }
-    fitting(&path, encoded, template)?.map_or(Ok(()), |store| durable::replace(&path, &store))
+    fitting(&path, encoded, template)?
+        .map_or(Ok(false), |store| durable::replace(&path, &store).map(|()| true))
 }
 
 /// Decodes a store for `path`. Returns `None` if it is damaged or its size differs from the `template`'s: it would keep the guest

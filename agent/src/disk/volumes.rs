@@ -12,6 +12,7 @@ use super::driver::VolumeDriver;
 use super::driver::file::FileVolume;
 use super::driver::rbd::RbdVolume;
 use super::pool::{self, PoolLink, StoragePool};
+use super::tpm::Tpms;
 use crate::desired::VolumePool;
 use crate::keys::VolumeKeys;
 use crate::layout::DataDir;
@@ -48,6 +49,11 @@ impl Volumes {
         };
         let pool = CephPool::load(&connection).map_err(DiskError::at(&connection))?;
         Ok(Box::new(RbdVolume { pool, uid, key, pools: self.ceph.clone() }))
+    }
+
+    /// Returns the TPMs that belong to these volumes.
+    pub fn tpms(&self) -> Tpms<'_> {
+        Tpms { volumes: self }
     }
 
     /// Returns the path of a volume's file, which may not exist yet, following its link into a directory pool.

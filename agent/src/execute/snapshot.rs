@@ -14,10 +14,17 @@ impl Executor {
     ) -> Result<(), ActionError> {
         // Leftovers of an interrupted attempt are from a different point in time.
         self.drop_snapshot(snapshot, volumes)?;
-        // The variables go first, so that a snapshot never exists without them.
+        // The firmware state goes first, so that a snapshot never exists without it.
         for (volume, _) in volumes {
             self.disks.volume(*volume)?.prepare_snapshot(snapshot)?;
-            self.save_uefi_variables(*volume, snapshot)?;
+            match self.snapshot_tpm(*volume, snapshot)? {
+                // After a rollback or a restore, the guest's own store is outdated until its next start.
+                Some(variables) => self
+                    .disks
+                    .volume(*volume)?
+                    .save_firmware_state(SavePoint::Snapshot(snapshot), Some(&variables))?,
+                None => self.save_uefi_variables(*volume, snapshot)?,
+            }
         }
         self.with_checkpoints(snapshot, volumes, || self.take_prepared_snapshot(snapshot, volumes, quiesce))
     }
@@ -53,7 +60,8 @@ impl Executor {
         for (volume, guest) in volumes {
             let driver = self.disks.volume(*volume)?;
             let exists = driver.reload()?.is_some_and(|file| file.snapshots.contains_key(&snapshot));
-            driver.save_uefi_variables(SavePoint::Snapshot(snapshot), None)?;
+            driver.save_firmware_state(SavePoint::Snapshot(snapshot), None)?;
+            self.drop_tpm_snapshot(*volume, snapshot)?;
             if !exists {
                 continue;
             }

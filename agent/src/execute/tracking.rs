@@ -1,6 +1,6 @@
 //! Tracks the changes to volumes between the snapshots of their backups (`crate::disk::changes`).
 //!
-//! Tracking only saves time, so failures here are logged and fail no step. The next backup then reads the whole volume.
+//! Tracking only saves time, so failures here fail no step. The next backup then reads the whole volume.
 
 use super::Executor;
 use crate::disk::bitmaps::DirtyBitmaps;

@@ -23,9 +23,9 @@ impl Executor {
         let driver = self.disks.volume(volume)?;
         let imported = Some(record.instance.uefi_variables.clone()).filter(|encoded| !encoded.is_empty());
         let candidates = [
-            driver.uefi_variables(SavePoint::Guest(instance))?,
+            driver.firmware_state(SavePoint::Guest(instance))?,
             imported,
-            driver.uefi_variables(SavePoint::Initial)?,
+            driver.firmware_state(SavePoint::Initial)?,
             record.instance.is_windows().then(|| STANDARD.encode(SECURE_BOOT_TEMPLATE)),
         ];
         candidates.iter().flatten().try_for_each(|encoded| self.disks.seed_uefi_variables(instance, encoded))
@@ -38,10 +38,10 @@ impl Executor {
             encoded = Some(uefi_variables::read(&run_dir).map_err(DiskError::at(&run_dir))?);
         }
         let encoded = match encoded.filter(|encoded| !encoded.is_empty()) {
-            None => driver.uefi_variables(SavePoint::Initial)?,
+            None => driver.firmware_state(SavePoint::Initial)?,
             own => own,
         };
-        Ok(driver.save_uefi_variables(SavePoint::Snapshot(snapshot), encoded.as_deref())?)
+        Ok(driver.save_firmware_state(SavePoint::Snapshot(snapshot), encoded.as_deref())?)
     }
 
     /// Returns the guest whose variable store belongs to `volume`, if any.

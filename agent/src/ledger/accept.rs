@@ -89,9 +89,11 @@ impl Ledger {
         Ok(accepted)
     }
 
-    fn offered_volume(&self, volume: Volume, stamp: &Stamp) -> OfferedObject {
+    fn offered_volume(&self, mut volume: Volume, stamp: &Stamp) -> OfferedObject {
         let held = self.content.volumes.get(&volume.uid);
         let restored = held.and_then(|held| held.restored);
+        // The controllers may not have heard of the TPM yet, or may have been restored from an earlier backup.
+        volume.tpm.exists |= held.is_some_and(|held| held.volume.tpm.exists);
         let offered = VolumeRecord { stamp: stamp.clone(), listed: true, restored, volume };
         match held {
             Some(held) if offered.order() < held.order() => OfferedObject::Outdated,

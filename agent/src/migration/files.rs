@@ -27,8 +27,13 @@ pub(super) enum FileRole {
     Volume(Uuid),
     /// The UEFI variables that are saved with a volume: those of a snapshot, or else its initial ones.
     SavedVariables(Uuid, Option<Uuid>),
+    /// The TPM state that is saved with a volume: that of a snapshot, or else the latest one.
+    SavedTpm(Uuid, Option<Uuid>),
     Seed,
     UefiVariables,
+    /// The working copy of the TPM. QEMU updates it at the end of a live migration.
+    TpmState,
+    TpmLease,
     SerialLog,
     PreviousSerialLog,
 }

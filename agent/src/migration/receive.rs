@@ -9,6 +9,7 @@ use super::{MigrationError, Migrations, Result};
 use crate::desired::migration::Migration;
 use crate::disk::image::ImageState;
 use crate::disk::saved_variables::{SavePoint, SavedVariables};
+use crate::disk::tpm::working_copy;
 use crate::disk::volume_path::VolumePath;
 use crate::disk::{DiskError, overlay, usage, volume};
 use crate::keys::VolumeKey;
@@ -32,6 +33,11 @@ impl Migrations {
                 SavedVariables::of(&host.data.volume_file(copied(*uid)?))
                     .path(snapshot.map_or(SavePoint::Initial, SavePoint::Snapshot))
             }
+            FileRole::SavedTpm(uid, snapshot) => {
+                SavedVariables::of(&host.data.volume_file(copied(*uid)?)).path(SavePoint::Tpm(*snapshot))
+            }
+            FileRole::TpmState => working_copy::state_file(&host.data, instance()?),
+            FileRole::TpmLease => working_copy::lease_file(&host.data, instance()?),
             FileRole::Seed => host.data.seed_file(instance()?),
             FileRole::UefiVariables => host.data.run_dir(instance()?).join("nvram.fd"),
             FileRole::SerialLog => console::log::current(&host.data.run_dir(instance()?)),
@@ -107,8 +113,14 @@ impl Migrations {
             _ => durable::unfinished(&path),
         };
         let mut receive = || {
-            if matches!(head.role, FileRole::SavedVariables(..)) {
-                layout::create_directory(directory, 0o700).map_err(DiskError::from)?;
+            match head.role {
+                FileRole::SavedVariables(..) | FileRole::SavedTpm(..) => {
+                    layout::create_directory(directory, 0o700).map_err(DiskError::from)?;
+                }
+                FileRole::TpmState => {
+                    working_copy::create_directories(&path).map_err(DiskError::at(&path))?
+                }
+                _ => {}
             }
             check_space(directory, head.allocated_bytes)?;
             durable::remove(&unfinished)?;

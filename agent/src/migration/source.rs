@@ -259,19 +259,17 @@ impl Migrations {
                 .observe()?
                 .map(|file| file.snapshots)
                 .unwrap_or_default();
-            roles.extend(
-                snapshots
-                    .into_keys()
-                    .map(Some)
-                    .chain([None])
-                    .map(|point| FileRole::SavedVariables(volume, point)),
-            );
+            roles.extend(snapshots.into_keys().map(Some).chain([None]).flat_map(|point| {
+                [FileRole::SavedVariables(volume, point), FileRole::SavedTpm(volume, point)]
+            }));
             roles.push(FileRole::Volume(volume));
         }
         if migration.instance().is_some() {
             roles.extend([
                 FileRole::Seed,
                 FileRole::UefiVariables,
+                FileRole::TpmState,
+                FileRole::TpmLease,
                 FileRole::PreviousSerialLog,
                 FileRole::SerialLog,
             ]);

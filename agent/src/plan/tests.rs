@@ -30,6 +30,7 @@ pub(crate) fn blob() -> Blob {
 
 pub(crate) fn volume() -> Volume {
     Volume {
+        tpm: Default::default(),
         uid: VOLUME,
         generation: 1,
         epoch: 1,

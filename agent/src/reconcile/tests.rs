@@ -21,6 +21,7 @@ use tokio::task::JoinHandle;
 
 mod pool;
 pub(crate) mod test_hypervisor;
+mod tpm;
 mod uefi_variables;
 
 use test_hypervisor::TestHypervisor;

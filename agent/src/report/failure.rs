@@ -178,6 +178,16 @@ fn of_disk_error(error: &DiskError) -> Failure {
             error,
         ),
         DiskError::Pool { .. } => of_obstacle(&Obstacle::PoolUnavailable(error.to_string())),
+        DiskError::TpmLost(_) => failure(
+            "TpmStateLost",
+            "The TPM's state is missing or damaged, so the instance is not started. Restore a snapshot or backup. To continue with an \
+             empty TPM, take a snapshot, and launch it with --new-tpm.",
+            error,
+        ),
+        DiskError::TpmNotCreated(_) => {
+            failure("TpmNotCreated", "The TPM could not be created. An operator must investigate.", error)
+        }
+        DiskError::TpmKeyMissing(_) => of_obstacle(&Obstacle::KeyMissing),
         DiskError::SeedTooLarge(_) => {
             failure("SeedTooLarge", "User data and SSH keys are too large together.", error)
         }
@@ -185,6 +195,7 @@ fn of_disk_error(error: &DiskError) -> Failure {
         | DiskError::Ceph(_)
         | DiskError::CephFull(_)
         | DiskError::ConfigDrive(_)
+        | DiskError::TpmNotEncrypted(_)
         | DiskError::NotLoaded
         | DiskError::SnapshotUnreadable(..)
         | DiskError::Tool { .. }

@@ -295,6 +295,7 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
             target: ChannelTarget { kind: "virtio", name: "org.qemu.guest_agent.0" },
         },
         input: ps2.into_iter().chain(tablet).collect(),
+        tpm: guest.windows.then_some(windows::TPM),
         // The socket is in libvirt's own directory: QEMU binds it itself, and its user may write nowhere else. Viewers get a file
         // descriptor from libvirt (virDomainOpenGraphicsFD).
         graphics: Graphics { kind: "vnc", listen: Listen { kind: "socket" } },

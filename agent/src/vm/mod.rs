@@ -246,7 +246,7 @@ pub struct Guest {
     pub cd_drives: Vec<Option<PathBuf>>,
     /// Whether the boot disk is on SATA. Such a guest also has a USB tablet.
     pub emulated_devices: bool,
-    /// Whether the guest has Hyper-V enlightenments, its seed in a CD drive too and, with UEFI, Secure Boot.
+    /// Whether the guest has a TPM, Hyper-V enlightenments, its seed in a CD drive too and, with UEFI, Secure Boot.
     pub windows: bool,
     /// Whether the guest boots only from its CD, with temporary UEFI variables.
     pub is_rescue: bool,

@@ -86,6 +86,7 @@ impl MockBackupService {
             size_bytes: SIZE_BYTES,
             machine: None,
             has_uefi_variables: false,
+            tpm_state: None,
             recipient: None,
             record: None,
         };

@@ -216,6 +216,7 @@ impl DesiredGuest {
     /// Creates a guest with a boot volume from the image, and a blank volume in a storage pool.
     fn new(blob: &Blob) -> Self {
         let volume = |source: Option<Blob>| Volume {
+            tpm: Default::default(),
             uid: Uuid::now_v7(),
             generation: 1,
             epoch: 1,

@@ -16,6 +16,7 @@ use crate::metrics::{self, InstanceMetricsList, MetricsHistory, Period};
 use crate::migration::{Drain, DrainFallback, MovePreview, MoveRequest};
 use crate::portability::GuestIdentity;
 use crate::session::{self, SignInLink};
+use crate::tpm::TpmState;
 use crate::{Problem, Urn};
 
 impl Client {
@@ -145,6 +146,13 @@ impl Client {
     pub async fn guest_identity(&self, instance: &Urn) -> Result<GuestIdentity, ClientError> {
         let path = format!("/providers/{}/v1/{}/guest/identity", crate::console::PROVIDER, instance.path());
         self.get_with_query(&path, &[("", ""); 0]).await
+    }
+
+    /// Reads the state of the TPM that belongs to a volume in a snapshot. Fails with 404 if it has none.
+    pub async fn tpm_state(&self, snapshot: &Urn, volume: &str) -> Result<TpmState, ClientError> {
+        let path =
+            format!("/providers/{}/v1/{}/tpm", snapshot.kind().info().provider.name(), snapshot.path());
+        self.get_with_query(&path, &[("volume", volume)]).await
     }
 
     /// Reads the initial password of a Windows instance.

@@ -30,6 +30,11 @@ pub struct Launch {
     /// `virtio`, `compatible`, `windows` or `windows-virtio`; defaults to that of the source.
     #[schemars(with = "Option<String>")]
     pub hardware_profile: Option<HardwareProfile>,
+    /// Gives a copy an empty TPM.
+    ///
+    /// By default, the copy of a snapshot or backup has the original's TPM, with its secrets.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub new_tpm: bool,
     /// Size of a new boot volume in GB (GiB); defaults to the size that its image proposes, or else to that of its source.
     #[serde(rename = "sizeGB", skip_serializing_if = "Option::is_none")]
     pub size_gb: Option<u32>,
@@ -56,7 +61,9 @@ pub struct Launch {
     pub annotations: StringMap,
     /// The instance's NIC.
     pub network: NetworkOptions,
-    /// Opens TCP ports 80 and 443 by adding the security group `allow-web` to the NIC. That group is created if it does not exist.
+    /// Opens TCP ports 80 and 443 by adding the security group `allow-web` to the NIC.
+    ///
+    /// That group is created if it does not exist.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_web: bool,
     /// Protects the instance and its new volumes and public IP from deletion.
@@ -68,7 +75,9 @@ pub struct Launch {
     /// Leaves the instance stopped.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub stopped: bool,
-    /// Reuses an existing instance or part that matches the request, instead of refusing its name. This makes the request idempotent.
+    /// Reuses an existing instance or part that matches the request, instead of refusing its name.
+    ///
+    /// This makes the request idempotent.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub reuse: bool,
 }
@@ -110,7 +119,9 @@ pub struct NetworkOptions {
     /// Name of the network. The NIC is in its first subnet that serves the instance's zone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Names of the security groups; defaults to `default`. That group is created if it does not exist.
+    /// Names of the security groups; defaults to `default`.
+    ///
+    /// That group is created if it does not exist.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub security_groups: Vec<String>,
     /// Allocates a public IPv4 address.

@@ -6,6 +6,7 @@
 //!       images/NAME.qcow2, NAME.raw   the tenant's own images
 //!       WORKSPACE/definitions.yaml    for rempart apply and import
 //!                 disks/VOLUME.qcow2  standalone; all disks of an instance are from the same point in time
+//!                 disks/VOLUME.tpm    the TPM of a Windows boot volume, with its UEFI variables in VOLUME.nvram
 //!                 machines/NAME.xml   for virsh define
 //!                 machines/NAME.nvram its UEFI variables
 //!                 seeds/NAME/         keys and user data, for cloud-init
@@ -24,6 +25,7 @@ mod libvirt;
 pub(crate) mod manifest;
 mod progress;
 mod readme;
+mod tpm;
 mod unknown;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +35,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use rempart_api::hardware::HardwareProfile;
 use rempart_api::storage::BootMode;
 use rempart_api::{ErrorCode, Kind, Reference, ResourceView, Urn};
 use serde_json::json;
@@ -296,7 +299,10 @@ impl Exporter<'_> {
                 self.firmware.insert(boot.clone(), name.to_owned());
             }
             let has_new_disks = self.disks(urn, &volumes, &resources).await?;
-            let identity = self.write_identity(urn, identity, has_new_disks)?;
+            let is_windows =
+                view.extensions.as_ref().is_some_and(|all| HardwareProfile::of(all).is_windows());
+            let identity =
+                self.write_identity(urn, identity, volumes.first().filter(|_| is_windows), has_new_disks)?;
             self.export_instance(urn, view, &volumes, &resources, identity).await?;
         }
         for volume in single {
@@ -344,6 +350,7 @@ impl Exporter<'_> {
                 self.manifest.disks.add(disk.clone());
                 continue;
             }
+            let tpm = self.export_tpm(&snapshot, volume, resources).await?;
             let file = format!("{}/disks/{}.qcow2", volume.workspace(), volume.name());
             let to = self.directory.join(&file);
             let fetched = disk::fetch(self.session, &snapshot, volume, &to).await?;
@@ -358,6 +365,8 @@ impl Exporter<'_> {
                 taken_at: taken_at.clone(),
                 boot,
                 serial: fetched.serial,
+                lacks_tpm: tpm.is_none() && tpm::has_tpm(volume, resources),
+                tpm,
             });
             self.keep()?;
         }
@@ -384,7 +393,7 @@ impl Exporter<'_> {
         let mut intact = Vec::new();
         for disk in volumes.iter().filter_map(|volume| before.disk(volume.workspace(), volume.name())) {
             let path = self.directory.join(&disk.file);
-            if path.exists() {
+            if path.exists() && self.has_intact_tpm(disk, before) {
                 let label = format!("checking {}", disk.file);
                 let digest = sha256(self.session.screen, &label, &path, disk.size_bytes).await?;
                 intact.extend((digest == disk.sha256).then(|| disk.clone()));

@@ -16,6 +16,7 @@ mod preflight;
 mod routes;
 mod steps;
 mod tenant;
+mod tpm;
 mod volume;
 mod xml;
 

@@ -63,6 +63,9 @@ pub(crate) struct Run {
     /// Virtual devices; compatible needs no virtio drivers (default: as the source proposes, or virtio)
     #[arg(long, value_name = "PROFILE", value_parser = argument::hardware_profile())]
     hardware_profile: Option<HardwareProfile>,
+    /// Give a copy of a snapshot or backup an empty TPM; BitLocker then asks for its recovery key
+    #[arg(long, conflicts_with_all = ["image", "boot_volume"])]
+    new_tpm: bool,
     /// SSH public key to authorise: a file, or the name of a stored key; may be repeated
     #[arg(long = "ssh-key", value_name = "KEY")]
     ssh_keys: Vec<PathBuf>,
@@ -197,6 +200,7 @@ async fn request(session: &Session<'_>, run: &Run, instance: &Urn, files: GuestF
     launch.volume_sku = name(Kind::StorageSku, &run.volume_sku)?;
     launch.zone = run.zone.clone();
     launch.hardware_profile = run.hardware_profile;
+    launch.new_tpm = run.new_tpm;
     launch.size_gb = run.size_gb;
     launch.data_volumes = run.data_volumes.clone();
     launch.ssh_keys = files.ssh_keys;

@@ -68,8 +68,8 @@ pub use self::core::object::{
     DetachingDisk, Detail, DownloadProgress, DrainDetail, EncryptedUpload, EndpointRollout, EngineSettings,
     Failure, Fence, FenceObstacle, GuestImpact, Hardware, HardwareDisk, HardwareNic, HostAddresses,
     HostAssignment, HostCredential, HostDetail, ImageCapture, ImageDetail, ImageDownload, ImportedIdentity,
-    IncomingPlacement, InstanceDetail, InstanceSettings, InternetAccess, IssuedCertificate, Layout, Mac,
-    MachineType, MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, ModelFootprint,
+    ImportedTpm, IncomingPlacement, InstanceDetail, InstanceSettings, InternetAccess, IssuedCertificate,
+    Layout, Mac, MachineType, MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, ModelFootprint,
     NatGatewayDetail, NicDetail, Object, ObservedState, OffCause, OrderChallenges, OrderFailure, Owner,
     PendingBootVolume, PendingChange, PendingDataVolume, PendingSize, Placement, Preflight, Proof,
     ProxyState, PublicIpDetail, ReadError, RescueMode, RescueSystem, RestoredFrom, RetainedCertificate,
@@ -136,4 +136,5 @@ pub use storage::backups::{
 };
 pub use storage::snapshots::desired::DesiredSnapshot;
 pub use storage::volumes::desired::{DesiredVolume, ResourceOrigin};
+pub use storage::volumes::tpm::invalid_tpm_state;
 pub use view::{SpecView, StatusView, View, ViewContext, ViewOptions, view, view_context, view_in};

@@ -103,7 +103,8 @@ impl ConsoleBroker {
             What::Token(token) => self.console(&token).await,
             What::SerialLog(request) => self.guest_file(request, WireKind::SerialLog).await,
             What::UefiVariables(request) => self.guest_file(request, WireKind::UefiVariables).await,
-            What::Disk(request) => self.disk(request).await,
+            What::Disk(request) => self.disk(request, WireKind::Disk).await,
+            What::TpmState(request) => self.disk(request, WireKind::TpmState).await,
         }
     }
 

@@ -7,8 +7,9 @@ use std::io;
 
 use bytes::Bytes;
 use futures::Stream;
+use rempart_api::tpm::TpmState;
 use rempart_api::{Kind, Urn};
-use rempart_model::{Detail, HardwareDisk, SnapshotVolume, State};
+use rempart_model::{Detail, HardwareDisk, SnapshotVolume, State, message};
 use rempart_proto::agent::v1::{self as agent, ConsoleKind as WireKind, OpenConsole};
 use rempart_proto::console::v1::attach::What;
 use rempart_proto::console::v1::{Close, Disk, FileHead, Reason};
@@ -23,6 +24,9 @@ use crate::service::Caller;
 
 /// Time the host may take to compute the file's layout and the digest of the requested part.
 const HEAD_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
+
+/// Upper bound of a TPM state with its UEFI variables, even incompressible ones.
+const MAX_TPM_BYTES: u32 = 7 << 20;
 
 /// Part of the file of a disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,21 +64,11 @@ impl Consoles {
         snapshot: &Urn,
         part: DiskPart,
     ) -> Result<DiskFile, ConsoleError> {
-        self.broker
-            .service
-            .check_right(Uuid::now_v7(), caller.clone(), broker::required_call(snapshot))
-            .await?;
+        self.broker.check_right(&caller, snapshot).await?;
         let source = find(&self.broker.replica.state(), snapshot, &part.volume).ok();
         let serial = source.map(|(_, source, _)| HardwareDisk { volume: source.uid, slot: 0 }.serial());
-        let request = Disk {
-            subject: caller.subject,
-            tenant: snapshot.tenant().to_owned(),
-            workspace: snapshot.workspace().to_owned(),
-            snapshot: snapshot.name().to_owned(),
-            volume: part.volume,
-            offset: part.offset,
-            length: part.length,
-        };
+        let request =
+            Disk { offset: part.offset, length: part.length, ..request(caller, snapshot, part.volume) };
         let (sender, receiver, reader) =
             self.attach(What::Disk(request)).await?.start_with_window(DISK_WINDOW_BYTES);
         let (head, reader) = (FileHead::default(), tokio::spawn(reader));
@@ -91,6 +85,49 @@ impl Consoles {
             ConsoleError::Internal("the agent's disk stream does not start with a file header".to_owned())
         })?;
         Ok(file)
+    }
+
+    /// Reads the state of the TPM that belongs to a volume in a snapshot.
+    ///
+    /// # Errors
+    /// As for [`Consoles::disk`]; or the volume has no TPM, or its state is lost.
+    pub async fn tpm_state(
+        &self,
+        caller: Caller,
+        snapshot: &Urn,
+        volume: String,
+    ) -> Result<TpmState, ConsoleError> {
+        self.broker.check_right(&caller, snapshot).await?;
+        let document =
+            self.read_all(What::TpmState(request(caller, snapshot, volume.clone())), MAX_TPM_BYTES).await?;
+        if !document.is_empty() {
+            return serde_json::from_slice(&document)
+                .map_err(|_| ConsoleError::Internal("the agent sent an invalid TPM state".to_owned()));
+        }
+        let (_, source, _) = find(&self.broker.replica.state(), snapshot, &volume)?;
+        let name = source.volume.name();
+        Err(match source.has_tpm {
+            true => ConsoleError::Conflict(message!(
+                "tpm.lost-in-snapshot",
+                "the TPM state of volume {name} is missing from {snapshot}, or damaged; use another snapshot or a backup"
+            )),
+            false => ConsoleError::NotFound(message!(
+                "tpm.none-in-snapshot",
+                "volume {name} has no TPM in {snapshot}"
+            )),
+        })
+    }
+}
+
+fn request(caller: Caller, snapshot: &Urn, volume: String) -> Disk {
+    Disk {
+        subject: caller.subject,
+        tenant: snapshot.tenant().to_owned(),
+        workspace: snapshot.workspace().to_owned(),
+        snapshot: snapshot.name().to_owned(),
+        volume,
+        offset: 0,
+        length: 0,
     }
 }
 
@@ -122,7 +159,8 @@ impl DiskFile {
 }
 
 impl ConsoleBroker {
-    pub(super) async fn disk(&self, request: Disk) -> Result<ConsoleStream, ConsoleError> {
+    /// Opens a part of a disk, or its TPM state.
+    pub(super) async fn disk(&self, request: Disk, kind: WireKind) -> Result<ConsoleStream, ConsoleError> {
         let urn = Urn::in_workspace(Kind::Snapshot, &request.tenant, &request.workspace, &request.snapshot);
         let slot = self.slots.take(&request.subject, None)?;
         let caller = self.authenticated(request.subject);
@@ -134,7 +172,7 @@ impl ConsoleBroker {
             offset: request.offset,
             length: request.length,
         };
-        let open = OpenConsole { kind: WireKind::Disk.into(), disk: Some(disk), ..Default::default() };
+        let open = OpenConsole { kind: kind.into(), disk: Some(disk), ..Default::default() };
         let result = self.request_from_host(&host, ConsoleSession { caller, urn, uid }, open, slot).await;
         result.map_err(
             |refused| if refused == ConsoleError::host_unreachable() { host_unreachable() } else { refused },

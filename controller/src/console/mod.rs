@@ -189,17 +189,20 @@ impl Consoles {
             instance: urn.name().to_owned(),
             tail_bytes,
         };
-        let line = self.attach(file(request)).await?;
+        self.read_all(file(request), tail_bytes).await
+    }
+
+    /// Reads a small file from a host.
+    async fn read_all(&self, file: What, max_bytes: u32) -> Result<Vec<u8>, ConsoleError> {
+        let line = self.attach(file).await?;
         let reading = async {
             let (_sender, mut receiver, reader) = line.start();
             let reader = tokio::spawn(reader);
             let mut log = Vec::new();
             while let Some(bytes) = receiver.next().await {
                 log.extend_from_slice(&bytes);
-                if log.len() > usize::try_from(tail_bytes).unwrap_or(usize::MAX) {
-                    return Err(ConsoleError::Internal(
-                        "the agent sent more log data than requested".to_owned(),
-                    ));
+                if log.len() > usize::try_from(max_bytes).unwrap_or(usize::MAX) {
+                    return Err(ConsoleError::Internal("the agent sent more data than requested".to_owned()));
                 }
             }
             match reader.await {

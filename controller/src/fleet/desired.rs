@@ -229,10 +229,9 @@ pub(super) fn push_object(
 ) {
     match object {
         Some(DesiredObject::Volume(volume)) => {
-            let key = volume.encrypted.then(|| fleet.inner.sealer.volume_key(volume.uid));
-            message
-                .volumes
-                .extend(Some(wire::volume(volume, key)).filter(|new| is_new(&new.encode_to_vec())));
+            message.volumes.extend(
+                Some(wire::volume(volume, &fleet.inner.sealer)).filter(|new| is_new(&new.encode_to_vec())),
+            );
         }
         Some(DesiredObject::Instance(instance)) => {
             message.instances.extend(

@@ -96,8 +96,12 @@ fn guest_cpu_vendor(host: &proto::Virtualization) -> Option<String> {
     Some(vendor.chars().filter(char::is_ascii_graphic).take(VENDOR_LENGTH).collect())
 }
 
-/// Removes the locks from a report unless the cluster version can store them. Returns whether it removed any.
+/// Removes the locks and TPMs from a report unless the cluster version can store them. Returns whether it removed any lock.
 pub(super) fn withhold_locks(state: &State, observed: &mut proto::Observed) -> bool {
+    // A host has a TPM at an earlier version only after a restore of the control plane.
+    if state.core().version < ClusterVersion::WITH_TPMS {
+        observed.volumes.iter_mut().for_each(|volume| volume.has_tpm = false);
+    }
     let must_withhold = state.core().version < ClusterVersion::WITH_SAFE_DRAINS
         && observed.volumes.iter().any(|volume| volume.locked);
     if must_withhold {

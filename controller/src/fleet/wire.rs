@@ -29,6 +29,8 @@ use rempart_proto::agent::v1 as proto;
 use tonic::Status;
 use uuid::Uuid;
 
+use crate::pki::Sealer;
+
 pub(super) use instance::instance;
 
 /// Converts a Hello into a host report. While the hypervisor does not respond, the host cannot report its capabilities, and the
@@ -265,9 +267,12 @@ fn image_format(format: BlobFormat) -> proto::ImageFormat {
     }
 }
 
-/// `key` opens an encrypted volume, unless its tenant holds the key, and the upload that the volume starts from.
-pub(super) fn volume(volume: DesiredVolume, key: Option<[u8; 32]>) -> proto::Volume {
+/// Converts the desired state of a volume, and adds the keys that its host needs.
+pub(super) fn volume(volume: DesiredVolume, sealer: &Sealer) -> proto::Volume {
+    // This key opens an encrypted volume, unless its tenant holds the key, and the upload that the volume starts from.
+    let key = volume.encrypted.then(|| sealer.volume_key(volume.uid));
     proto::Volume {
+        tpm: Some(tpm(&volume, sealer)),
         uid: volume.uid.to_string(),
         generation: volume.generation,
         epoch: volume.epoch,
@@ -306,6 +311,19 @@ pub(super) fn volume(volume: DesiredVolume, key: Option<[u8; 32]>) -> proto::Vol
             iops: limits.iops,
             bytes_per_second: u64::from(limits.bandwidth_mb.unwrap_or_default()) << 20,
         }),
+    }
+}
+
+fn tpm(volume: &DesiredVolume, sealer: &Sealer) -> proto::Tpm {
+    let imported = volume.imported_tpm.as_ref();
+    // If the state does not open, the host refuses to start the guest, because the TPM still counts as existing.
+    let state = imported.and_then(|tpm| sealer.open_tpm_state(&volume.origin.urn, &tpm.state).ok());
+    proto::Tpm {
+        key: sealer.tpm_key(volume.uid).into(),
+        exists: volume.has_tpm,
+        starts_new: volume.starts_with_new_tpm,
+        imported_state: state.unwrap_or_default(),
+        imported_uefi_variables: imported.and_then(|tpm| tpm.uefi_variables.clone()).unwrap_or_default(),
     }
 }
 
@@ -354,6 +372,7 @@ pub(super) fn reports(observed: proto::Observed) -> Result<Vec<ObjectReport>, St
             capture_failure: volume.capture_failure.map(failure),
             snapshots: volume.snapshots.map(snapshots).transpose()?,
             locked: volume.locked,
+            has_tpm: volume.has_tpm,
         }));
     }
     for instance in observed.instances {

@@ -1,6 +1,7 @@
 //! Downloads:
 //!
 //! - `GET .../snapshots/NAME/content`: a volume's data in a snapshot, as a standalone qcow2 file.
+//! - `GET .../snapshots/NAME/tpm`: the state of that volume's TPM, as JSON.
 //! - `GET .../images/NAME/content`: an image's file, as uploaded.
 //! - `GET .../block-storages/NAME/content`: a volume's initial file, until a host has the volume.
 //!
@@ -31,6 +32,10 @@ use crate::service::{self, Call};
 pub(super) const DISK: &str =
     "/providers/rempart.storage/v1/tenants/{tenant}/workspaces/{workspace}/snapshots/{name}/content";
 
+/// Path of the TPM state of a disk in a snapshot.
+pub(super) const TPM: &str =
+    "/providers/rempart.storage/v1/tenants/{tenant}/workspaces/{workspace}/snapshots/{name}/tpm";
+
 /// Path of an image's file.
 pub(super) const IMAGE: &str = "/providers/rempart.storage/v1/tenants/{tenant}/images/{name}/content";
 
@@ -41,10 +46,23 @@ pub(super) const VOLUME: &str =
 /// Largest part that is sent with a digest, in bytes: such a part is read twice.
 const MAX_DIGESTED_BYTES: u64 = 64 << 20;
 
-pub(super) async fn read(context: RequestContext, mut request: HttpRequest) -> HttpResult {
-    let (tenant, workspace, name): (String, String, String) = path_parameters(&mut request).await?;
+async fn snapshot(request: &mut HttpRequest) -> Result<Urn, ApiError> {
+    let (tenant, workspace, name): (String, String, String) = path_parameters(request).await?;
     check_names(&[&tenant, &workspace, &name])?;
-    let snapshot = Urn::in_workspace(Kind::Snapshot, canonical_tenant(&tenant), &workspace, &name);
+    Ok(Urn::in_workspace(Kind::Snapshot, canonical_tenant(&tenant), &workspace, &name))
+}
+
+pub(super) async fn read_tpm(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let snapshot = snapshot(&mut request).await?;
+    let caller = caller(&context, request.headers()).await?;
+    let volume = volume(request.uri().query().unwrap_or_default())?;
+    let state = context.settings.consoles.tpm_state(caller, &snapshot, volume).await?;
+    tracing::info!(target: "audit", request_id = %context.id, %snapshot, "TPM state download");
+    Ok(super::uncached(state))
+}
+
+pub(super) async fn read(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let snapshot = snapshot(&mut request).await?;
     let caller = caller(&context, request.headers()).await?;
     let range = range(request.headers());
     let (offset, length) = range.unwrap_or_default();

@@ -362,6 +362,7 @@ fn add_others(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
     });
     paths.insert(console::LOG.to_owned(), json!({ "parameters": instance(), "get": log }));
     download::add_identity(paths, schemas);
+    download::add_tpm(paths, schemas);
     download::add_distributions(paths, schemas);
     metrics::add(paths, schemas);
     users::add(paths, schemas);

@@ -112,6 +112,7 @@ pub(super) static TABLE: LazyLock<Vec<StaticRoute>> = LazyLock::new(|| {
         at(console::IDENTITY).get(Power, console::read_identity),
         at(console::PASSWORD).get(Access::Writers, console::read_password),
         at(download::DISK).get(Copy, download::read),
+        at(download::TPM).get(Copy, download::read_tpm),
         at(download::IMAGE).get(Copy, download::read_file),
         at(download::VOLUME).get(Copy, download::read_file),
         at(api::image::DISTRIBUTIONS).get(Authenticated, distributions::list),

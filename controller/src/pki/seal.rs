@@ -44,6 +44,7 @@ pub struct Sealer {
     volumes: hmac::Key,
     acme_accounts: hmac::Key,
     passwords: hmac::Key,
+    tpms: hmac::Key,
 }
 
 impl std::fmt::Debug for Sealer {
@@ -96,6 +97,7 @@ impl Sealer {
                 volumes,
                 acme_accounts: hmac::Key::new(hmac::HMAC_SHA256, &derived("ACME accounts")?),
                 passwords: hmac::Key::new(hmac::HMAC_SHA256, &derived("initial passwords")?),
+                tpms: hmac::Key::new(hmac::HMAC_SHA256, &derived("TPM states")?),
             })
         };
         keys().ok_or_else(|| "cannot derive keys from the root key".to_owned())

@@ -126,6 +126,7 @@ impl Service {
             state.check_version(put.spec.since())?;
             put.host = Some(rempart_model::choose_target(state, spec)?);
         }
+        self.seal_tpm_state(&mut put)?;
         self.inner.sealer.seal(&put.urn, &mut put.spec);
         Ok(Box::new(put))
     }

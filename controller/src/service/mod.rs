@@ -29,6 +29,7 @@ mod reading;
 mod restored;
 mod self_service;
 mod shared_reads;
+mod tpm;
 mod trace;
 mod unlock;
 mod update;

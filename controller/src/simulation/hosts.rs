@@ -348,6 +348,7 @@ impl Host {
         reconciled
             .map(|(uid, received)| match &received.desired {
                 DesiredObject::Volume(volume) => ObjectReport::Volume(VolumeReport {
+                    has_tpm: false,
                     uid: *uid,
                     generation: volume.generation,
                     epoch: volume.epoch,

@@ -36,7 +36,8 @@ pub(super) fn event(
                 .reads
                 .into_iter()
                 .filter(|_| version >= ClusterVersion::WITH_CHANGE_TRACKING)
-                .map(|wire::DiskRead { bytes, found_untracked_changes }| DiskRead {
+                .map(|wire::DiskRead { bytes, found_untracked_changes, has_tpm }| DiskRead {
+                    has_tpm,
                     bytes,
                     found_untracked_changes,
                 })

@@ -29,7 +29,7 @@ const GENERATION_BYTES: usize = 8 + 16;
 /// Name, and position of the generation in the table.
 const ENTRY_BYTES: usize = NAME_BYTES + 4;
 /// Almost every head ends within this many bytes.
-pub(crate) const MAX_HEADER_BYTES: u64 = 8 << 10;
+pub(crate) const MAX_HEADER_BYTES: u64 = 32 << 10;
 const TIME: &[BorrowedFormatItem<'_>] =
     format_description!("[year]-[month]-[day]T[hour]-[minute]-[second].[subsecond digits:3]Z");
 
@@ -51,6 +51,9 @@ pub struct IndexHeader {
     /// Whether the backup includes a UEFI variable store. The repository sets it in format 2.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub has_uefi_variables: bool,
+    /// The encrypted state of the disk's TPM. The repository sets it in format 2. Earlier releases would reject one more chunk.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub tpm_state: Option<String>,
     /// The public key that the chunks are sealed to. The repository sets it in format 2.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub recipient: Option<String>,

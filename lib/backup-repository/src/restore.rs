@@ -180,11 +180,25 @@ impl Archive {
         self.plaintext(chunk).await.map(Some)
     }
 
+    /// Returns swtpm's state file for the TPM in a backup, if it has one.
+    ///
+    /// # Errors
+    /// When that state is damaged.
+    pub fn tpm_state(&self, index: &Index) -> Result<Option<Vec<u8>>, RepositoryError> {
+        let opened = index
+            .head
+            .tpm_state
+            .as_ref()
+            .map(|text| seal::open_inline(&self.repository.marker, &self.key, text));
+        opened.transpose().map_err(|why| RepositoryError::Damaged { path: "the TPM state".to_owned(), why })
+    }
+
     /// Decrypts and verifies every chunk of a backup, without writing anything.
     ///
     /// # Errors
     /// Names the first chunk that is missing or damaged.
     pub async fn verify(&self, index: &Index) -> Result<(), RepositoryError> {
+        self.tpm_state(index)?;
         let chunks: BTreeSet<ChunkRef> = index.stored_chunks().collect();
         let checks = stream::iter(chunks).map(|chunk| async move { self.plaintext(chunk).await.map(drop) });
         checks.buffer_unordered(CONCURRENCY).try_collect().await

@@ -10,6 +10,8 @@
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::{hkdf, hmac};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use rustls::crypto::aws_lc_rs::hpke::DH_KEM_X25519_HKDF_SHA256_AES_256 as HPKE;
 use rustls::crypto::hpke::{EncapsulatedSecret, Hpke as _, HpkePrivateKey, HpkePublicKey};
 use uuid::Uuid;
@@ -214,4 +216,22 @@ pub(crate) fn open(
         cipher.open_in_place(nonce(), Aad::from(name.0), &mut body).map_err(|_| "it cannot be decrypted")?;
     let clear = zstd::bulk::decompress(packed, CHUNK_BYTES).map_err(|_| "it cannot be decompressed")?;
     if marker.name(&clear) == *name { Ok(clear) } else { Err("its content does not match its name") }
+}
+
+/// Encrypts data for the header of an index: its name and its chunk, in base64.
+pub(crate) fn seal_inline(
+    marker: &ChunkMac,
+    to: &Recipient,
+    clear: &[u8],
+) -> Result<String, RepositoryError> {
+    let name = marker.name(clear);
+    Ok(STANDARD.encode([&name.0[..], &seal(marker, to, &name, clear)?].concat()))
+}
+
+/// Decrypts the result of [`seal_inline`]. Returns the reason if it is invalid.
+pub(crate) fn open_inline(marker: &ChunkMac, key: &Identity, text: &str) -> Result<Vec<u8>, &'static str> {
+    let bytes = STANDARD.decode(text).map_err(|_| "it is not base64")?;
+    let (name, stored) = bytes.split_first_chunk().ok_or("it is truncated")?;
+    let chunk = marker.verify_tag(name, stored).ok_or("its authentication tag is invalid")?;
+    open(marker, key, &ChunkName(*name), chunk)
 }

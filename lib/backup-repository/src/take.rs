@@ -35,6 +35,11 @@ pub trait SourceDisk: Send + 'static {
         None
     }
 
+    /// Returns swtpm's state file for the TPM that belongs to a boot disk. Format 1 omits it.
+    fn tpm_state(&self) -> Option<Vec<u8>> {
+        None
+    }
+
     /// Returns whether `range` is known to have the same content as in the [base](Lineage::base), so that it need not be read.
     fn is_unchanged(&self, _range: Range<u64>) -> bool {
         false
@@ -151,6 +156,9 @@ impl Repository {
             return Err(RepositoryError::Failed("the UEFI variable store is too large for a backup"));
         }
         head.has_uefi_variables = variables.is_some();
+        let tpm_state = lineage.and_then(|_| disk.tpm_state());
+        head.tpm_state =
+            tpm_state.map(|file| seal::seal_inline(&self.marker, &self.recipient, &file)).transpose()?;
         let mut earlier = EarlierChunks::default();
         if lineage.is_some() {
             head.recipient = Some(self.recipient.to_string());

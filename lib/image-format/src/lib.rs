@@ -14,6 +14,7 @@ mod signature;
 mod tables;
 #[cfg(test)]
 mod tests;
+pub mod tpm_state;
 
 pub use qcow2::{HEADER_WINDOW_BYTES, Header, HeaderError, MAX_VIRTUAL_SIZE_BYTES};
 

@@ -376,6 +376,7 @@ impl Agent {
         }
         if let Some((_, socket)) = self.libvirt_uri.split_once("socket=") {
             command.env("REMPART_AGENT_LIBVIRT_LOG_DIR", socket.replace("/run/libvirt-sock", "/log"));
+            command.env("REMPART_AGENT_LIBVIRT_SWTPM_DIR", socket.replace("/run/libvirt-sock", "/lib/swtpm"));
         }
         command.envs(self.disk_mib.map(|mib| ("REMPART_AGENT_DISK_MIB", mib.to_string())));
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));

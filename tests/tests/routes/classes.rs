@@ -201,7 +201,7 @@ fn class(operation: &Operation) -> Option<AccessClass> {
             AccessClass::WorkspaceResource
         }
         ("rempart.storage", true, "block-storages", "/unlock" | "/content") => AccessClass::Power,
-        ("rempart.storage", true, "snapshots", "/restore" | "/content") => AccessClass::Power,
+        ("rempart.storage", true, "snapshots", "/restore" | "/content" | "/tpm") => AccessClass::Power,
         (
             "seca.network",
             true,

@@ -18,6 +18,7 @@ mod releases;
 mod routers;
 mod servers;
 mod uplink;
+mod windows;
 
 use rempart_tests::{built_image, endpoint_image, has_own_network};
 
@@ -128,6 +129,15 @@ async fn cd_is_booted_changed_and_migrated_under_kvm_and_apparmor() {
     let installer = rempart_tests::built_iso("installer").expect("the installer");
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     cd::check(&servers, &installer).await;
+    assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "two emulated servers with a guest, for 20 minutes: make soak PART=stock-windows"]
+async fn tpm_keeps_its_secret_under_kvm_and_apparmor() {
+    let image = built_image("signed").expect("the signed image");
+    let Some(servers) = StockServers::start(["host", "host"]).await else { return };
+    windows::check(&servers, &image).await;
     assert_no_denials(&servers);
 }
 

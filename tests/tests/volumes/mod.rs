@@ -15,6 +15,7 @@ mod profiles;
 mod quiesce;
 mod random_operations;
 mod rescue;
+mod tpm;
 mod tracking;
 mod windows;
 

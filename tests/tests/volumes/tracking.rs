@@ -279,6 +279,9 @@ async fn a_full_read_repairs_and_reports_a_write_that_the_bitmap_missed() {
     lab.kill_agent();
     lab.agent.environment.pop();
     lab.start_agent();
+    // Without the complete backup, the next one builds on the suspect one.
+    delete(&lab, &backup("data-3")).await;
+    series.check(&lab, Reads::Everything).await;
     series.check(&lab, Reads::Changes).await;
 }
 

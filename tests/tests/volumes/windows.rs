@@ -19,9 +19,9 @@ pub(super) async fn launch(lab: &Lab, home: &Path, firmware: &str, options: &str
             "image upload {} --name signed --boot {firmware} --hardware-profile windows",
             image.display()
         ),
-        format!("run web --image signed --no-network {options}"),
+        format!("run web --image signed --no-network --timeout 120 {options}"),
     ] {
-        succeeds(lab, home, &format!("{line} --timeout 120 -w w"));
+        succeeds(lab, home, &format!("{line} -w w"));
     }
     booted(lab, "web", 1).await
 }
@@ -34,6 +34,7 @@ async fn guest_boots_securely_with_its_password_and_drivers_and_switches_to_virt
     let uid = launch(&lab, home.path(), "uefi", "").await;
     in_guest(&lab, SECURE_BOOT[0], SECURE_BOOT[1]).await;
     in_guest(&lab, "echo $(hostname)-$d", "web-/dev/sda").await;
+    in_guest(&lab, "tiny-tpm seal key", "unsealed key.").await;
     let password = run(&lab, "password web").trim().to_owned();
     let search = std::process::Command::new("grep")
         .args(["-rlF", &password])
@@ -72,9 +73,13 @@ async fn guest_boots_securely_with_its_password_and_drivers_and_switches_to_virt
         run(&lab, &format!("{line} --timeout 120"));
     }
     booted(&lab, "web", 2).await;
-    for (line, expected) in
-        [SECURE_BOOT.into(), ("echo on-$d", "on-/dev/vd"), (read_password, &password), (read_drivers, "\n.")]
-    {
+    for (line, expected) in [
+        SECURE_BOOT.into(),
+        ("tiny-tpm unseal", "unsealed key."),
+        ("echo on-$d", "on-/dev/vd"),
+        (read_password, &password),
+        (read_drivers, "\n."),
+    ] {
         in_guest(&lab, line, expected).await;
     }
 }

@@ -17,6 +17,7 @@ fn valid_message() -> wire::Desired {
         networks: Vec::new(),
         whole: true,
         volumes: vec![wire::Volume {
+            tpm: None,
             uid: volume.clone(),
             generation: 1,
             epoch: 1,

@@ -175,17 +175,22 @@ impl VolumeDriver for FileVolume {
         })
     }
 
-    fn uefi_variables(&self, point: SavePoint) -> Result<Option<String>, DiskError> {
+    fn firmware_state(&self, point: SavePoint) -> Result<Option<String>, DiskError> {
         SavedVariables::of(&self.own).read(point)
     }
 
-    fn save_uefi_variables(&self, point: SavePoint, encoded: Option<&str>) -> Result<(), DiskError> {
+    fn save_firmware_state(&self, point: SavePoint, encoded: Option<&str>) -> Result<(), DiskError> {
         SavedVariables::of(&self.own).write(point, encoded)
     }
 
     fn changes_since(&self, snapshot: Uuid, base: Generation) -> Result<Option<Vec<Range<u64>>>, DiskError> {
         // A backup's snapshot has the backup's uid.
         Ok(changes::between(&change_journal_file(&self.own), base.backup, snapshot))
+    }
+
+    fn forget_changes(&self) -> Result<(), DiskError> {
+        let journal = change_journal_file(&self.own);
+        durable::remove(&journal).map_err(DiskError::at(&journal))
     }
 
     fn bitmaps(&self) -> Option<Box<dyn DirtyBitmaps + '_>> {

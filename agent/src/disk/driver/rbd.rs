@@ -233,11 +233,11 @@ impl VolumeDriver for RbdVolume {
         Ok(SnapshotView { image, size_bytes, visible_bytes: size_bytes })
     }
 
-    fn uefi_variables(&self, point: SavePoint) -> Result<Option<String>, DiskError> {
+    fn firmware_state(&self, point: SavePoint) -> Result<Option<String>, DiskError> {
         Ok(self.pool.attribute(&self.attributes_object(), &format!("nvram.{point}"))?)
     }
 
-    fn save_uefi_variables(&self, point: SavePoint, encoded: Option<&str>) -> Result<(), DiskError> {
+    fn save_firmware_state(&self, point: SavePoint, encoded: Option<&str>) -> Result<(), DiskError> {
         // The variables of a snapshot that is deleted from a full pool stay until their volume is deleted.
         if encoded.is_none() && self.is_full() {
             return Ok(());

@@ -87,7 +87,7 @@ impl Storage {
         let (uid, driver) = self.create(8, VolumeContent::Blank);
         assert!(matches!(driver.create(MIB, VolumeContent::Blank), Err(DiskError::VolumeExists(_))));
         io(&*driver, "write -P 1 0 1M");
-        driver.save_uefi_variables(SavePoint::Snapshot(small), Some(&"x".repeat(300_000))).unwrap();
+        driver.save_firmware_state(SavePoint::Snapshot(small), Some(&"x".repeat(300_000))).unwrap();
         driver.take_snapshot(small).unwrap();
         driver.grow(24 * MIB).unwrap();
         driver.grow(16 * MIB).unwrap_err();
@@ -124,14 +124,14 @@ impl Storage {
         io(&*driver, "read -P 2 0 1M; read -P 5 20M 1M");
         driver.drop_snapshot(large).unwrap();
         assert!(driver.observe().unwrap().unwrap().snapshots.keys().eq(&[small]));
-        assert_eq!(driver.uefi_variables(SavePoint::Snapshot(small)).unwrap().unwrap().len(), 300_000);
-        assert_eq!(driver.uefi_variables(SavePoint::Initial).unwrap(), None);
+        assert_eq!(driver.firmware_state(SavePoint::Snapshot(small)).unwrap().unwrap().len(), 300_000);
+        assert_eq!(driver.firmware_state(SavePoint::Initial).unwrap(), None);
 
         for _ in 0..2 {
             driver.delete().unwrap();
         }
         assert_eq!(
-            (driver.observe().unwrap(), driver.uefi_variables(SavePoint::Snapshot(small)).unwrap()),
+            (driver.observe().unwrap(), driver.firmware_state(SavePoint::Snapshot(small)).unwrap()),
             (None, None)
         );
     }

@@ -85,11 +85,11 @@ impl VolumeDriver for SimulatedVolume<'_> {
     }
 
     /// Simulated guests have no firmware.
-    fn uefi_variables(&self, _point: SavePoint) -> Result<Option<String>, DiskError> {
+    fn firmware_state(&self, _point: SavePoint) -> Result<Option<String>, DiskError> {
         Ok(None)
     }
 
-    fn save_uefi_variables(&self, _point: SavePoint, _encoded: Option<&str>) -> Result<(), DiskError> {
+    fn save_firmware_state(&self, _point: SavePoint, _encoded: Option<&str>) -> Result<(), DiskError> {
         Ok(())
     }
 }

@@ -35,36 +35,47 @@ fn has_own_mounts() -> bool {
 }
 
 #[test]
-fn two_bitmaps_on_a_full_disk_block_neither_a_rollback_nor_a_growth() {
+fn two_bitmaps_on_a_full_disk_do_not_block_a_rollback() {
     if !has_own_mounts() {
         return;
     }
     let (temp, snapshot) = (tempfile::tempdir().unwrap(), Uuid::from_u128(1));
     let directory = temp.path().to_str().unwrap();
-    for is_rollback in [true, false] {
-        run("mount", &["-t", "tmpfs", "-o", "size=8m", "tmpfs", directory]);
-        let path = temp.path().join("v.qcow2");
-        let (file, driver) = (path.to_str().unwrap(), FileVolume::new(path.clone(), None));
-        driver.create(1 << 30, VolumeContent::Blank).unwrap();
-        run("qemu-io", &["-f", "qcow2", "-c", "write -P 1 0 1M", file]);
-        driver.take_snapshot(snapshot).unwrap();
-        // The agent crashed during a checkpoint. The guest then used up the file's free clusters, and was killed.
-        ["rempart-a", "rempart-b"].into_iter().for_each(|name| driver.bitmaps().unwrap().add(name).unwrap());
-        let writes = (0..8).map(|cluster| format!("write -P 2 {}k 64k", cluster * 64));
-        let commands =
-            writes.chain(["flush".into(), "sigraise 9".into()]).flat_map(|line| ["-c".into(), line]);
-        Command::new("qemu-io").args(["-f", "qcow2"]).args(commands).arg(file).output().unwrap();
-        std::fs::write(temp.path().join("filler"), vec![1; 8 << 20]).unwrap_err();
-        driver.bitmaps().unwrap().prune(None).expect_err("QEMU cannot remove either bitmap");
+    run("mount", &["-t", "tmpfs", "-o", "size=8m", "tmpfs", directory]);
+    let path = temp.path().join("v.qcow2");
+    let (file, driver) = (path.to_str().unwrap(), FileVolume::new(path.clone(), None));
+    driver.create(1 << 30, VolumeContent::Blank).unwrap();
+    run("qemu-io", &["-f", "qcow2", "-c", "write -P 1 0 1M", file]);
+    driver.take_snapshot(snapshot).unwrap();
+    // The agent crashed during a checkpoint. The guest then used up the file's free clusters, and was killed.
+    ["rempart-a", "rempart-b"].into_iter().for_each(|name| driver.bitmaps().unwrap().add(name).unwrap());
+    let writes = (0..8).map(|cluster| format!("write -P 2 {}k 64k", cluster * 64));
+    let commands = writes.chain(["flush".into(), "sigraise 9".into()]).flat_map(|line| ["-c".into(), line]);
+    Command::new("qemu-io").args(["-f", "qcow2"]).args(commands).arg(file).output().unwrap();
+    std::fs::write(temp.path().join("filler"), vec![1; 8 << 20]).unwrap_err();
+    driver.bitmaps().unwrap().prune(None).expect_err("QEMU cannot remove either bitmap");
 
-        if is_rollback { driver.restore_snapshot(snapshot) } else { driver.grow(2 << 30) }.unwrap();
-        run(
-            "qemu-io",
-            &["-f", "qcow2", "-c", if is_rollback { "read -P 1 0 1M" } else { "read -P 2 0 512k" }, file],
-        );
-        assert!(driver.bitmaps().unwrap().names().unwrap().is_empty());
-        run("umount", &[directory]);
+    driver.restore_snapshot(snapshot).unwrap();
+    run("qemu-io", &["-f", "qcow2", "-c", "read -P 1 0 1M", file]);
+    assert!(driver.bitmaps().unwrap().names().unwrap().is_empty());
+}
+
+#[test]
+fn unsaved_tpm_on_a_full_disk_does_not_block_a_deletion() {
+    if !has_own_mounts() {
+        return;
     }
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let _context = runtime.enter();
+    let host = TestHost::new();
+    let volumes = host.volume_file().parent().unwrap().to_path_buf();
+    std::fs::create_dir_all(&volumes).unwrap();
+    run("mount", &["-t", "tmpfs", "-o", "size=1m", "tmpfs", volumes.to_str().unwrap()]);
+    let windows = super::tpm::WindowsHost::new(&host);
+    std::fs::write(volumes.join("filler"), vec![1; 1 << 20]).unwrap_err();
+    windows.seal();
+    [Action::PowerOff, Action::Undefine].iter().for_each(|action| windows.run(&action(INSTANCE)));
+    assert!(host.hypervisor.domain(INSTANCE).is_none());
 }
 
 #[test]

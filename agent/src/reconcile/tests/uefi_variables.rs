@@ -47,7 +47,7 @@ async fn changed_variables_are_saved_only_while_the_guest_is_this_hosts() {
     let (core, agent) = host.core("boot-1");
     agent.want(|desired| desired.instances[0].hardware.as_mut().unwrap().uefi = true);
     let (data, size_bytes) = (&core.executor.host.data, blank_volume().size_bytes);
-    let mut sync = crate::execute::UefiSync::new(core.executor.clone(), None);
+    let mut sync = crate::execute::FirmwareSync::new(core.executor.clone(), None);
     let mut saved_after = |store: &str| {
         std::fs::write(data.run_dir(INSTANCE).join(uefi_variables::FILE), store).unwrap();
         sync.save_changes();

@@ -240,6 +240,7 @@ pub(super) fn desired(generation: u64, on: bool) -> wire::Desired {
         networks: Vec::new(),
         whole: true,
         volumes: vec![wire::Volume {
+            tpm: None,
             uid: VOLUME.to_string(),
             generation: 1,
             epoch: 1,

@@ -5,6 +5,7 @@ use super::disks::Disk;
 use super::domain::{Enabled, State};
 use super::gpus::HostDevice;
 use super::pci::PciAddress;
+use super::windows::Tpm;
 use serde::Serialize;
 
 #[derive(Debug, Serialize)]
@@ -18,6 +19,8 @@ pub(super) struct Devices<'a> {
     pub(super) serial: Serial,
     pub(super) channel: Channel,
     pub(super) input: Vec<Input>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) tpm: Option<Tpm>,
     pub(super) graphics: Graphics,
     pub(super) audio: Audio,
     pub(super) video: Video,

@@ -43,3 +43,27 @@ pub(super) const ENLIGHTENMENTS: Enlightenments = Enlightenments {
     ipi: ON,
     spinlocks: Spinlocks { state: "on", retries: 8191 },
 };
+
+/// A TPM that swtpm emulates.
+#[derive(Debug, Serialize)]
+pub(super) struct Tpm {
+    #[serde(rename = "@model")]
+    model: &'static str,
+    backend: TpmBackend,
+}
+
+#[derive(Debug, Serialize)]
+struct TpmBackend {
+    #[serde(rename = "@type")]
+    kind: &'static str,
+    #[serde(rename = "@version")]
+    version: &'static str,
+    #[serde(rename = "@persistent_state")]
+    persistent_state: &'static str,
+}
+
+/// The TPM of a Windows guest. Its state is persistent, so that only the agent ever deletes it.
+pub(super) const TPM: Tpm = Tpm {
+    model: "tpm-crb",
+    backend: TpmBackend { kind: "emulator", version: "2.0", persistent_state: "yes" },
+};

@@ -6,6 +6,7 @@ use rempart_api::portability::SERIAL;
 use rempart_api::{ErrorCode, Kind, Timestamp, Urn};
 
 use super::manifest::{Disk, Image};
+use super::tpm::has_tpm;
 use super::{Exporter, Resources, create_directory, definitions, disk};
 use crate::commands::image::sha256;
 use crate::plumbing::failure::{Failure, Result};
@@ -62,8 +63,15 @@ impl Exporter<'_> {
                     taken_at: Timestamp::from_unix_ms(now_ms()).to_string(),
                     boot: self.boot(volume, resources).await?,
                     serial: serial.cloned().unwrap_or_default(),
+                    tpm: None,
+                    lacks_tpm: has_tpm(volume, resources),
                 };
                 self.manifest.disks.add(disk);
+                if has_tpm(volume, resources) {
+                    let why =
+                        "the volume has not been used since its import; keep the export that it came from";
+                    self.record_missing_tpm(volume, why);
+                }
             }
             Err(refusal) if refusal.code == Some(ErrorCode::Blank) => {
                 let why = "it has never been used, and is recreated empty on import";

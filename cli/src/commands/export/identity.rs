@@ -40,6 +40,7 @@ impl Exporter<'_> {
         &mut self,
         instance: &Urn,
         identity: Option<GuestIdentity>,
+        volume_with_tpm: Option<&Urn>,
         has_new_disks: bool,
     ) -> Result<(Option<String>, Option<String>)> {
         let earlier =
@@ -47,25 +48,37 @@ impl Exporter<'_> {
         let earlier = earlier.filter(|_| !has_new_disks);
         let earlier_id = earlier.and_then(|earlier| earlier.instance_id.clone());
         let earlier_file = earlier.and_then(|earlier| earlier.uefi_variables.clone());
-        let earlier_file = earlier_file.filter(|file| self.directory.join(file).exists());
-        let Some(identity) = identity else { return Ok((earlier_id, earlier_file)) };
+        // The variables that came with a TPM are from the same snapshot as the disk.
+        let boot = volume_with_tpm.and_then(|volume| self.manifest.disk(volume.workspace(), volume.name()));
+        let of_tpm = boot.and_then(|disk| disk.tpm.as_ref()?.uefi_variables.clone());
+        let written = of_tpm.or(earlier_file).filter(|file| self.directory.join(file).exists());
+        let Some(identity) = identity else { return Ok((earlier_id, written)) };
         let instance_id = earlier_id.or(Some(identity.instance_id));
-        if earlier_file.is_some() {
-            return Ok((instance_id, earlier_file));
+        if written.is_some() {
+            return Ok((instance_id, written));
         }
         if let Some(why) = identity.uefi_variables_error {
             self.manifest.record_missing(format!("UEFI variables of {}", full_name(instance)), why);
         }
         let Some(encoded) = identity.uefi_variables else { return Ok((instance_id, None)) };
+        let file = format!("{}/machines/{}.nvram", instance.workspace(), instance.name());
+        Ok((instance_id, self.write_uefi_variables(instance, file, &encoded)?))
+    }
+
+    /// Writes an encoded variable store to `file`, and returns that. If it is damaged, lists it as missing instead.
+    pub(super) fn write_uefi_variables(
+        &mut self,
+        of: &Urn,
+        file: String,
+        encoded: &str,
+    ) -> Result<Option<String>> {
         let (compressed, mut store) = (STANDARD.decode(encoded).unwrap_or_default(), Vec::new());
         if let Err(error) = GzDecoder::new(&compressed[..]).take(MAX_STORE_BYTES).read_to_end(&mut store) {
-            self.manifest
-                .record_missing(format!("UEFI variables of {}", full_name(instance)), error.to_string());
-            return Ok((instance_id, None));
+            self.manifest.record_missing(format!("UEFI variables of {}", full_name(of)), error.to_string());
+            return Ok(None);
         }
-        let file = format!("{}/machines/{}.nvram", instance.workspace(), instance.name());
         self.write(&file, store)?;
-        Ok((instance_id, Some(file)))
+        Ok(Some(file))
     }
 
     /// Records the addresses of a NIC.

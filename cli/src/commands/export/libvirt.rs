@@ -111,7 +111,24 @@ struct Devices<'a> {
     interface: Vec<Interface<'a>>,
     serial: TypedElement<'a>,
     graphics: TypedElement<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tpm: Option<Tpm>,
     rng: Rng,
+}
+
+#[derive(Serialize)]
+struct Tpm {
+    #[serde(rename = "@model")]
+    model: &'static str,
+    backend: TpmBackend,
+}
+
+#[derive(Serialize)]
+struct TpmBackend {
+    #[serde(rename = "@type")]
+    kind: &'static str,
+    #[serde(rename = "@version")]
+    version: &'static str,
 }
 
 #[derive(Serialize)]
@@ -248,6 +265,10 @@ pub(super) fn domain(guest: &VirtualHardware<'_>) -> Result<String> {
             interface: nics.collect(),
             serial: TypedElement { kind: "pty" },
             graphics: TypedElement { kind: "vnc" },
+            tpm: guest.profile.is_windows().then_some(Tpm {
+                model: "tpm-crb",
+                backend: TpmBackend { kind: "emulator", version: "2.0" },
+            }),
             rng: Rng { model: "virtio", backend: Backend { model: "random", path: "/dev/urandom" } },
         },
     };

@@ -97,6 +97,23 @@ pub(crate) struct Disk {
     pub(crate) boot: String,
     /// Disk serial that guests see.
     pub(crate) serial: String,
+    /// The TPM of the system on the disk, from the same point in time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) tpm: Option<TpmFiles>,
+    /// Whether the volume has a TPM that could not be exported.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) lacks_tpm: bool,
+}
+
+/// The files of a TPM, as paths within the export directory.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct TpmFiles {
+    /// swtpm's state file.
+    pub(crate) state: String,
+    /// The UEFI variable store that its secrets are sealed to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) uefi_variables: Option<String>,
 }
 
 /// An image that the tenant owns.

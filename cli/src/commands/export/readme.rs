@@ -43,6 +43,7 @@ pub(super) fn text(manifest: &Manifest, directory: &Path) -> String {
 | Path | Contents |
 |---|---|
 | `WORKSPACE/disks/*.qcow2` | standalone disk images. A volume that was never used may end in `.raw` |
+| `WORKSPACE/disks/*.tpm`, `*.nvram` | the TPM of a Windows boot volume in swtpm's format, and its UEFI variables |
 | `WORKSPACE/machines/*.xml`, `*.nvram` | libvirt domains of the instances, and their UEFI variables |
 | `WORKSPACE/seeds/*/` | their SSH keys and user data, for cloud-init |
 | `WORKSPACE/definitions.yaml`, `tenant.yaml` | all resources, as input for `rempart apply`: networks, security groups, roles, ... |
@@ -69,6 +70,8 @@ On a Linux host with KVM and libvirt (Debian: `apt install libvirt-daemon-system
 - Network interfaces are connected to libvirt's network `default` (`virsh net-start default`). They keep their MAC addresses.
 - Without KVM, set `type=\"qemu\"` in the first line, and remove the line `<cpu mode=\"host-model\"/>`.
 - The UEFI variables require OVMF's 4 MB build. If the host has another build, remove the line `<nvram>`.
+- A Windows instance needs the packages `swtpm` and `swtpm-tools`. Before its first start, give libvirt its TPM, or BitLocker asks for the
+  recovery key: `install -D -m 600 WORKSPACE/disks/VOLUME.tpm /var/lib/libvirt/swtpm/$(virsh domuuid NAME)/tpm2/tpm2-00.permall`
 - Other hypervisors: `qemu-img convert -O vmdk disk.qcow2 disk.vmdk` converts a disk for VMware; use `vpc`, `vhdx` or `vdi` for others.
 
 ## Import into a Rempart cloud

@@ -255,6 +255,13 @@ impl ImportPlan<'_> {
         Ok(content)
     }
 
+    /// Verifies a small file of the export, and returns its path.
+    async fn checked(&self, file: &str) -> Result<std::path::PathBuf> {
+        let sha256 = self.manifest.files.get(file).map_or("", String::as_str);
+        check_file(self.session, self.import, (file, 0, sha256), IF_CHANGED).await?;
+        Ok(self.import.from.join(file))
+    }
+
     /// Adds the identity of a resource to its body. Returns the parts that are lost.
     async fn keep_identity(&self, from: &str, urn: &Urn, body: &mut Value) -> Result<Vec<String>> {
         let (manifest, mut losses) = (self.manifest, Vec::new());
@@ -266,6 +273,18 @@ impl ImportPlan<'_> {
             Kind::BlockStorage => {
                 let serial = manifest.disk(from, urn.name()).map_or("", |disk| &disk.serial);
                 losses.extend(identity::keep_serial(body, serial, self.keeps_identity));
+                let disk = manifest.disk(from, urn.name());
+                losses.extend(
+                    disk.filter(|disk| disk.lacks_tpm).map(|_| super::tpm::lost("the export has none")),
+                );
+                if let Some(files) = disk.and_then(|disk| disk.tpm.as_ref()) {
+                    let mut variables = None;
+                    if let Some(file) = &files.uefi_variables {
+                        variables = Some(self.checked(file).await?);
+                    }
+                    let state = self.checked(&files.state).await?;
+                    losses.extend(super::tpm::keep(self.session, body, &state, variables.as_deref()).await?);
+                }
             }
             Kind::Nic => match manifest.nics.find(from, urn.name()).filter(|_| self.keeps_identity) {
                 Some(nic) => set_entry(body, "extensions", MAC_ADDRESS, &nic.mac_address),
@@ -289,11 +308,9 @@ impl ImportPlan<'_> {
                     self.keeps_identity,
                 ));
                 if let Some(file) = instance.and_then(|instance| instance.uefi_variables.as_ref()) {
-                    let sha256 = manifest.files.get(file).map_or("", String::as_str);
-                    check_file(self.session, self.import, (file, 0, sha256), IF_CHANGED).await?;
                     losses.extend(identity::keep_uefi_variables(
                         body,
-                        &self.import.from.join(file),
+                        &self.checked(file).await?,
                         self.keeps_identity,
                     )?);
                 } else if instance.is_some_and(|instance| instance.boot != "BIOS") {

@@ -5,10 +5,13 @@ use std::path::PathBuf;
 
 use super::foreign::{ForeignDisk, ForeignVm, LOCAL_CLOCK, SECURE_BOOT, TPM, other_bus, other_nic_model};
 use super::identity::lost_uefi_variables;
+use super::tpm::WindowsDomain;
 use super::xml::Element;
 
 #[cfg(test)]
 mod tests;
+
+pub(super) const HYPERV: &str = "its Hyper-V enlightenments";
 
 /// Devices that need no warning: every instance has an equivalent, or guests do not need them.
 const EXPECTED: [&str; 15] = [
@@ -68,6 +71,7 @@ pub(super) fn parse_vm(domain: &Element) -> Result<ForeignVm, String> {
         vcpus: u32::try_from(number("vcpu").unwrap_or(1)).unwrap_or(u32::MAX),
         memory_gb: u32::try_from(memory_gb).unwrap_or(u32::MAX),
         uefi: os.attribute("firmware") == "efi" || os.of_child("loader", "type") == "pflash",
+        windows: WindowsDomain::of(domain),
         ..ForeignVm::default()
     };
     add_disks(&mut vm, devices)?;
@@ -87,7 +91,7 @@ pub(super) fn parse_vm(domain: &Element) -> Result<ForeignVm, String> {
         vm.dropped.push("host CPU passthrough and nested virtualisation".to_owned());
     }
     if !domain.descendants("hyperv").is_empty() {
-        vm.dropped.push("its Hyper-V enlightenments".to_owned());
+        vm.dropped.push(HYPERV.to_owned());
     }
     let settings = SETTINGS.iter().filter(|(name, _)| domain.child(name).is_some());
     vm.dropped.extend(settings.map(|(_, loss)| (*loss).to_owned()));
@@ -120,16 +124,15 @@ fn add_disks(vm: &mut ForeignVm, devices: &Element) -> Result<(), String> {
             "" if target.starts_with("sd") => "scsi",
             bus => bus,
         };
-        if !["", "virtio"].contains(&bus) {
-            vm.dropped.push(other_bus(bus, target));
-        }
+        let other_bus = (!["", "virtio"].contains(&bus)).then(|| other_bus(bus, target));
+        vm.dropped.extend(other_bus.clone());
         let flags =
             ["readonly", "shareable", "wwn", "blockio"].into_iter().filter(|flag| disk.child(flag).is_some());
         vm.dropped.extend(flags.map(|flag| format!("the setting <{flag}> of disk {target}")));
         let order = disk.of_child("boot", "order").parse().unwrap_or(u32::MAX);
         let (format, serial) =
             (disk.of_child("driver", "type").to_owned(), disk.text_of("serial").to_owned());
-        disks.push((order, ForeignDisk { path: PathBuf::from(path), format, serial }));
+        disks.push((order, ForeignDisk { path: PathBuf::from(path), format, serial, other_bus }));
     }
     // The sort is stable, so without a boot order the first disk boots.
     disks.sort_by_key(|(order, _)| *order);
@@ -145,17 +148,27 @@ fn add_firmware(vm: &mut ForeignVm, os: &Element) {
     let is_secure =
         os.of_child("loader", "secure") == "yes" || os.descendants("feature").iter().any(is_secure_boot);
     vm.dropped.extend(is_secure.then(|| SECURE_BOOT.to_owned()));
-    let mut nvram =
-        os.child("nvram").into_iter().flat_map(|nvram| [&*nvram.text, nvram.of_child("source", "file")]);
-    match nvram.find(|path| !path.is_empty()) {
+    match nvram_path(os) {
         _ if !vm.uefi => {}
-        Some(path) if !is_secure => vm.nvram = Some(PathBuf::from(path)),
-        Some(_) => vm.dropped.push(lost_uefi_variables("they belong to a Secure Boot firmware")),
+        Some(path) if !is_secure => vm.nvram = Some(path),
+        Some(_) => vm.dropped.push(lost_secure_variables()),
         None => vm.dropped.push(lost_uefi_variables("the domain has no <nvram> file")),
     }
     if os.child("kernel").is_some() {
         vm.dropped.push("direct kernel boot: the boot disk needs a boot loader".to_owned());
     }
+}
+
+pub(super) fn nvram_path(os: &Element) -> Option<PathBuf> {
+    let nvram = os.child("nvram")?;
+    [&*nvram.text, nvram.of_child("source", "file")]
+        .into_iter()
+        .find(|path| !path.is_empty())
+        .map(PathBuf::from)
+}
+
+pub(super) fn lost_secure_variables() -> String {
+    lost_uefi_variables("they belong to a Secure Boot firmware")
 }
 
 fn add_devices(vm: &mut ForeignVm, devices: &Element) {

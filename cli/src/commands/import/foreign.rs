@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::fitting::TargetCatalog;
+use super::tpm::WindowsDomain;
 use super::volume::{self, VolumeContent};
 use super::xml::Element;
 use super::{Import, check_owned, domain, identity, ovf, preflight, print_line};
@@ -24,6 +25,7 @@ use crate::plumbing::session::{Session, full_name};
 pub(super) const MAX_BYTES: u64 = 4 << 20;
 
 pub(super) const SECURE_BOOT: &str = "Secure Boot: instances start without it";
+pub(super) const NIC_MODEL: &str = "the NIC model";
 pub(super) const LOCAL_CLOCK: &str =
     "the local-time clock: the hardware clock is in UTC, so set RealTimeIsUniversal in Windows first";
 pub(super) const TPM: &str = "its TPM: have the recovery key for BitLocker or other disk encryption ready";
@@ -40,6 +42,8 @@ pub(super) struct ForeignVm {
     /// The boot disk comes first.
     pub(super) disks: Vec<ForeignDisk>,
     pub(super) nics: usize,
+    /// The TPM and firmware of a Windows guest. If the import keeps them, it removes their entries from `dropped`.
+    pub(super) windows: Option<WindowsDomain>,
     /// Everything that an instance cannot have.
     pub(super) dropped: Vec<String>,
 }
@@ -50,6 +54,8 @@ pub(super) struct ForeignDisk {
     /// QEMU's name of the format, or empty.
     pub(super) format: String,
     pub(super) serial: String,
+    /// The description of the loss, if the disk is not on virtio.
+    pub(super) other_bus: Option<String>,
 }
 
 /// Describes the loss of a disk's bus.
@@ -61,7 +67,7 @@ pub(super) fn other_bus(bus: &str, disk: &str) -> String {
 
 /// Describes the loss of a network card's model.
 pub(super) fn other_nic_model(model: &str) -> String {
-    format!("the NIC model {model}: it becomes virtio-net, which needs its driver")
+    format!("{NIC_MODEL} {model}: it becomes virtio-net, which needs its driver")
 }
 
 pub(super) async fn run(session: &Session<'_>, import: &Import) -> Result<Vec<(Urn, bool)>> {
@@ -107,6 +113,12 @@ pub(super) async fn run(session: &Session<'_>, import: &Import) -> Result<Vec<(U
     let data: Vec<_> = volumes[1..].iter().map(device).collect();
     let spec = json!({ "skuRef": { "resource": format!("skus/{sku}") }, "bootVolume": device(&volumes[0]), "dataVolumes": data });
     let mut body = json!({ "spec": spec });
+    if let Some(windows) = vm.windows.take()
+        && let Some(line) =
+            windows.keep(session, &import.from, &mut vm, (&mut volumes[0].1, &mut body)).await?
+    {
+        print_line(session, &sanitise(&line))?;
+    }
     if let Some(nvram) = &vm.nvram {
         let kept = find(nvram, &import.from)
             .and_then(|path| identity::keep_uefi_variables(&mut body, &path, keeps_identity));
@@ -211,7 +223,7 @@ pub(super) fn sanitise_name(name: &str) -> String {
 }
 
 /// Finds a disk file at the path in the definition, or next to the definition.
-fn find(path: &Path, definition: &Path) -> Result<PathBuf> {
+pub(super) fn find(path: &Path, definition: &Path) -> Result<PathBuf> {
     let directory = definition.parent().unwrap_or(Path::new(""));
     let sibling = path.file_name().map(|name| directory.join(name));
     let found = [Some(directory.join(path)), Some(path.to_owned()), sibling]

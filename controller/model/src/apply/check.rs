@@ -77,6 +77,7 @@ impl Tx {
         // Extensions that name a volume's source.
         let starts = [COPIED_FROM, RESTORED_FROM];
         let identity = self.identity_extensions(urn.kind());
+        let of_tpm = self.check_tpm(put, old, &mut faults);
         let has_failover =
             urn.kind() == Kind::Instance && self.state.core.version >= ClusterVersion::WITH_FAILOVER;
         if has_failover
@@ -95,6 +96,7 @@ impl Tx {
             operators
                 || copies && starts.contains(&key.as_str())
                 || identity.contains(&key.as_str())
+                || of_tpm.contains(&key.as_str())
                 || *key == FAILOVER && has_failover
                 || DRIVES.contains(&key.as_str()) && is_instance_at(ClusterVersion::WITH_CD_DRIVES)
                 || *key == PROFILE && is_instance_at(ClusterVersion::WITH_HARDWARE_PROFILES)

@@ -9,6 +9,7 @@ use crate::core::object::{Layout, Object, Owner, SparseMap};
 use crate::core::refusal::{Refusal, RefusalClass};
 use crate::core::transition::{Step, current_step};
 use crate::core::tx::{Tx, check_version, resume_phase};
+use crate::storage::volumes::tpm::adopt_tpm;
 
 impl Tx {
     /// Handles a create-only PUT. Conflicts with anything that a GET would find, since a SKU has several names.
@@ -100,6 +101,7 @@ impl Tx {
         object.extensions = put.extensions.clone().into();
         object.spec = put.spec.clone();
         adopt_identity(&mut object, put, created);
+        adopt_tpm(&mut object, put, created);
         object.count_request(self.now);
         self.update_default_sku(&object);
         self.record_owner(&mut object);

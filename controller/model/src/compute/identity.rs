@@ -53,6 +53,12 @@ impl Tx {
             };
             faults.extend(fault.map(|why| FieldError::extension(name, why)));
         }
+        // A volume has variables only as part of a TPM state.
+        if put.urn.kind() == Kind::BlockStorage && self.state.core.version >= ClusterVersion::WITH_TPMS {
+            let fault =
+                put.extensions.get(UEFI_VARIABLES).and_then(|text| validation_error(UEFI_VARIABLES, text));
+            faults.extend(fault.map(|why| FieldError::extension(UEFI_VARIABLES, why)));
+        }
     }
 
     /// Refuses an instance that would have two disks with the same serial.

@@ -34,7 +34,7 @@ pub enum AgentFeature {
     ChangeTracking,
     /// ISO images in the CD drives of guests.
     CdDrives,
-    /// All hardware profiles but the default one.
+    /// All hardware profiles but the default one, and the TPMs of volumes.
     HardwareProfiles,
 }
 

@@ -55,7 +55,7 @@ pub use session::{Proof, SessionDetail};
 pub use settings::{InstanceSettings, InternetAccess, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp};
 pub use snapshot::{CopiedFrom, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume};
 pub use user::{StoredPasskey, UserDetail};
-pub use volume::{CustomerKey, EncryptedUpload, ImageCapture, VolumeBackups, VolumeDetail};
+pub use volume::{CustomerKey, EncryptedUpload, ImageCapture, ImportedTpm, VolumeBackups, VolumeDetail};
 pub use work::{Failure, HostAssignment, ObservedState, Placement};
 
 /// One incarnation of a resource. Also its row in Postgres (`resource.body`), so changes must be backward compatible.

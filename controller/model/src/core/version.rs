@@ -231,6 +231,8 @@ impl ClusterVersion {
     pub const WITH_RESCUE_MODE: ClusterVersion = ClusterVersion(6);
     /// The first version in which an instance can have a hardware profile.
     pub const WITH_HARDWARE_PROFILES: ClusterVersion = ClusterVersion(6);
+    /// The first version in which a volume can have a TPM.
+    pub const WITH_TPMS: ClusterVersion = ClusterVersion(6);
 
     /// Returns the next version.
     #[must_use]
@@ -314,6 +316,9 @@ impl Command {
             }
             Self::HostSeen(seen) if !seen.report.gpus.is_empty() => ClusterVersion::WITH_GPUS,
             Self::HostSeen(seen) if !seen.traits.is_unknown() => ClusterVersion::WITH_SAFE_DRAINS,
+            Self::Report(report) if report.objects.iter().any(ObjectReport::has_tpm) => {
+                ClusterVersion::WITH_TPMS
+            }
             Self::Report(report) if report.objects.iter().any(ObjectReport::has_service) => {
                 ClusterVersion::WITH_MODEL_ENDPOINTS
             }

@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::hardware::HardwareProfile;
 use rempart_api::{ErrorCode, Kind, Urn};
+use uuid::Uuid;
 
 use crate::core::agents::AgentFeature;
 use crate::core::explanation::Explanation;
-use crate::core::object::Object;
+use crate::core::object::{Detail, Object};
 use crate::core::refusal::{MAX_LISTED, Refusal, list_names};
 use crate::core::state::State;
 use crate::core::version::ClusterVersion;
@@ -44,6 +45,12 @@ impl State {
         !self.outdated.is_empty() && self.core.version >= ClusterVersion::WITH_AGENT_GATE
     }
 
+    /// Returns the volumes of an instance that have a TPM, which an older agent would leave out of their copies.
+    fn volumes_with_tpm(&self, instance: &Object) -> BTreeSet<Uuid> {
+        let has_tpm = |volume: &&Object| matches!(&volume.detail, Detail::Volume(detail) if detail.has_tpm);
+        self.linked(instance, Kind::BlockStorage).filter(has_tpm).map(|volume| volume.uid).collect()
+    }
+
     /// Returns the features that an instance uses; none for any other object.
     fn used_features(&self, instance: &Object) -> BTreeSet<AgentFeature> {
         let mut features = BTreeSet::new();
@@ -57,6 +64,7 @@ impl State {
         features.extend(is_endpoint.then_some(AgentFeature::ModelEndpoints));
         features.extend(instance.gpus().map(|_| AgentFeature::Gpus));
         features.extend(device_features(instance, None));
+        features.extend(self.volumes_with_tpm(instance).first().map(|_| AgentFeature::HardwareProfiles));
         features
     }
 
@@ -110,7 +118,13 @@ impl State {
         // One instance stands for each host.
         let mut affected: BTreeMap<AgentFeature, BTreeMap<&str, &Urn>> = BTreeMap::new();
         for (instance, on) in written.into_iter().filter_map(|object| Some((object, object.placement()?))) {
-            let added = device_features(instance, before.get(&instance.urn).map(|old| &**old));
+            let old = before.get(&instance.urn).map(|old| &**old);
+            let gains_tpm = instance.urn.kind() == Kind::Instance
+                && !self
+                    .volumes_with_tpm(instance)
+                    .is_subset(&old.map(|old| before.volumes_with_tpm(old)).unwrap_or_default());
+            let added =
+                device_features(instance, old).chain(gains_tpm.then_some(AgentFeature::HardwareProfiles));
             for feature in added.filter(|feature| self.lacks(&on.host, *feature)) {
                 affected.entry(feature).or_default().entry(&on.host).or_insert(&instance.urn);
             }

@@ -63,6 +63,7 @@ impl Tx {
                 uid: volume.uid,
                 size_gb,
                 state: SnapshotState::Asked,
+                has_tpm: detail.has_tpm,
             });
         }
         let more_gb = space.gb();

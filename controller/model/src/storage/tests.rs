@@ -188,6 +188,7 @@ fn image_of_placed_volume_waits_for_capture() {
     let failed = failure("PoolFull");
     let Some(DesiredObject::Volume(requested)) = desired else { panic!() };
     let report = VolumeReport {
+        has_tpm: false,
         uid: from,
         generation: requested.generation,
         epoch: 1,

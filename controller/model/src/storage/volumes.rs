@@ -8,6 +8,7 @@ pub(crate) mod limits;
 pub(crate) mod locked;
 pub(crate) mod pools;
 pub(crate) mod space;
+pub(crate) mod tpm;
 mod unlock;
 
 use rempart_api::storage::{BlockStorageSpec, StorageSkuSpec};
@@ -82,6 +83,7 @@ impl SpecRules for BlockStorageSpec {
         fields.set_some("customerKey", volume.customer_key.is_some().then_some(true));
         fields.set_some("locked", volume.locked.then_some(true));
         fields.set_some("encrypted", volume.encrypted.then_some(true));
+        fields.set_some("tpm", volume.has_tpm.then_some(true));
     }
 
     fn explain_work(&self, state: &State, object: &Object, fleet: &dyn FleetCauses) -> Option<Explanation> {

@@ -7,8 +7,9 @@ use crate::rows::backup_with_generation;
 
 pub(crate) fn report() -> Command {
     let generation = backup_with_generation().generation.unwrap();
-    let reads =
-        [Some(9), None].map(|bytes| DiskRead { bytes, found_untracked_changes: bytes.is_some() }).into();
+    let reads = [Some(9), None]
+        .map(|bytes| DiskRead { bytes, found_untracked_changes: bytes.is_some(), has_tpm: false })
+        .into();
     let stored = StoredGeneration { generation, bytes: 7, sizes_gb: vec![1, 2], found_damage: false, reads };
     Command::Backup(BackupCommand {
         host: "h1".into(),

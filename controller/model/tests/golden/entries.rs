@@ -409,7 +409,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::gpus::commands())
         .chain(crate::images::commands())
         .chain(crate::users::commands())
-        .chain([crate::workflows::restore_in_place(), crate::workflows::rescue()])
+        .chain([crate::workflows::restore_in_place(), crate::workflows::rescue(), crate::tpms::report()])
         .chain(crate::balancers::commands())
         .chain(crate::proxies::commands())
         .chain(crate::nat_gateways::commands())
@@ -510,6 +510,7 @@ fn reports() -> Vec<ObjectReport> {
         })
     };
     let mut reports = vec![ObjectReport::Volume(VolumeReport {
+        has_tpm: false,
         uid: uuid(5),
         generation: 2,
         epoch: 1,
@@ -542,6 +543,7 @@ fn inventory() -> Vec<InventoryItem> {
 
 fn failed_capture() -> ObjectReport {
     ObjectReport::Volume(VolumeReport {
+        has_tpm: false,
         uid: uuid(5),
         generation: 3,
         epoch: 1,

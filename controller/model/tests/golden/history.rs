@@ -204,6 +204,7 @@ impl Script {
         let objects = desired
             .map(|desired| match desired {
                 DesiredObject::Volume(volume) => ObjectReport::Volume(VolumeReport {
+                    has_tpm: false,
                     uid: volume.uid,
                     generation: volume.generation,
                     epoch: volume.epoch,

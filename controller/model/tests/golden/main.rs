@@ -21,6 +21,7 @@ mod nat_gateways;
 mod proxies;
 mod rows;
 mod sessions;
+mod tpms;
 mod users;
 mod workflows;
 

@@ -175,6 +175,7 @@ fn traits() -> MigrationTraits {
 pub(crate) fn commands_of_version_5() -> Vec<Command> {
     let migrations = vec![MigrationReport { uid: uuid(2), event: MigrationEvent::PreflightPassed }];
     let locked = VolumeReport {
+        has_tpm: false,
         uid: uuid(5),
         generation: 1,
         epoch: 1,

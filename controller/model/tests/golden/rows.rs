@@ -203,6 +203,8 @@ fn objects() -> Vec<Object> {
             let detail = match kind {
                 Kind::Instance => Detail::Instance(Box::new(instance(OffCause::Guest))),
                 Kind::BlockStorage => Detail::Volume(Box::new(VolumeDetail {
+                    has_tpm: false,
+                    imported_tpm: None,
                     content: Some(Arc::new(blob(BlobFormat::Qcow2))),
                     boot: Some(BootMode::Bios),
                     work: work(),
@@ -460,6 +462,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::inference::rollouts(&objects));
     objects.extend(crate::inference::rows_of_version_6(&objects));
     objects.push(crate::backups::row(&objects));
+    objects.extend(crate::tpms::rows(&objects));
     objects
 }
 
@@ -493,12 +496,15 @@ fn a_volume() -> Urn {
 fn backup() -> BackupDetail {
     BackupDetail {
         kept: vec![SnapshotVolume {
+            has_tpm: false,
             volume: a_volume(),
             uid: uuid(5),
             size_gb: 10,
             state: SnapshotState::Asked,
         }],
         first: BackupDisk {
+            has_tpm: false,
+            lacks_tpm_state: false,
             volume: a_volume(),
             volume_uid: uuid(5),
             size_gb: 10,
@@ -547,7 +553,8 @@ pub(crate) fn backup_with_generation() -> BackupDetail {
 /// Returns a snapshot with a volume in each state.
 fn snapshot() -> SnapshotDetail {
     let states = [SnapshotState::Asked, SnapshotState::There, SnapshotState::Restoring, SnapshotState::Gone];
-    let member = |state| SnapshotVolume { volume: a_volume(), uid: uuid(5), size_gb: 10, state };
+    let member =
+        |state| SnapshotVolume { has_tpm: false, volume: a_volume(), uid: uuid(5), size_gb: 10, state };
     SnapshotDetail {
         volumes: states.map(member).into(),
         taken_at: Some(time(1)),

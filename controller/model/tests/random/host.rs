@@ -335,6 +335,7 @@ impl SimulatedHost {
             .filter(|(position, _)| selected(*position))
             .map(|(_, (uid, (desired, _)))| match desired {
                 DesiredObject::Volume(volume) => ObjectReport::Volume(VolumeReport {
+                    has_tpm: volume.has_tpm,
                     uid: *uid,
                     generation: volume.generation,
                     epoch: volume.epoch,

@@ -659,6 +659,7 @@ impl World {
         let epoch = u64::from(bits >> 14 & 3);
         let report = if bit(4) {
             ObjectReport::Volume(VolumeReport {
+                has_tpm: false,
                 uid,
                 generation,
                 epoch,

@@ -3,18 +3,22 @@
 use rempart_api::hardware::InitialPassword;
 use rempart_api::image::{DISTRIBUTIONS, DistributionList};
 use rempart_api::portability::GuestIdentity;
+use rempart_api::tpm::TpmState;
 use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
 
 use super::super::console::{IDENTITY, PASSWORD};
-use super::super::download::{DISK, IMAGE, VOLUME};
+use super::super::download::{DISK, IMAGE, TPM, VOLUME};
 use super::path_parameter;
 
-pub(super) fn add(paths: &mut Map<String, Value>) {
-    let volume = json!({
+fn volume_parameter() -> Value {
+    json!({
         "name": "volume", "in": "query", "schema": { "type": "string", "maxLength": 128 },
         "description": "Volume to download; needed only if the snapshot contains several",
-    });
+    })
+}
+
+pub(super) fn add(paths: &mut Map<String, Value>) {
     let range = json!({
         "name": "range", "in": "header", "schema": { "type": "string" },
         "description": "A single byte range, to resume an interrupted download",
@@ -24,7 +28,7 @@ pub(super) fn add(paths: &mut Map<String, Value>) {
         "operationId": "downloadSnapshot",
         "tags": ["rempart.storage"],
         "summary": "Download a volume from a snapshot, as a standalone qcow2 file",
-        "parameters": [volume, range],
+        "parameters": [volume_parameter(), range],
         "responses": {
             "200": { "description": "The whole file", "content": bytes },
             "206": { "description": "The requested range; ranges of up to 64 MiB include a content-digest header", "content": bytes },
@@ -43,6 +47,23 @@ pub(super) fn add(paths: &mut Map<String, Value>) {
     get["summary"] = json!("Download an image file (qcow2 or raw); its entity tag is its SHA-256");
     let parameters = [path_parameter("tenant", 64), path_parameter("name", 128)];
     paths.insert(IMAGE.to_owned(), json!({ "parameters": parameters, "get": get }));
+}
+
+pub(super) fn add_tpm(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
+    let schema = schemas.subschema_for::<TpmState>();
+    let get = json!({
+        "operationId": "downloadTpmState",
+        "tags": ["rempart.storage"],
+        "summary": "Download the TPM state of a volume from a snapshot",
+        "parameters": [volume_parameter()],
+        "responses": {
+            "200": { "description": "The state", "content": { "application/json": { "schema": schema } } },
+            "default": { "$ref": "#/components/responses/Problem" },
+        },
+    });
+    let parameters =
+        [path_parameter("tenant", 64), path_parameter("workspace", 64), path_parameter("name", 128)];
+    paths.insert(TPM.to_owned(), json!({ "parameters": parameters, "get": get }));
 }
 
 /// Adds the paths of a guest's identity and initial password.

@@ -1,9 +1,11 @@
 //! The secrets of Windows guests.
 
 use aws_lc_rs::hmac;
+use rempart_api::Urn;
+use rempart_api::tpm::TPM_STATE;
 use uuid::Uuid;
 
-use super::Sealer;
+use super::{ROOT_BYTES, Sealer, UnsealError, key_of, name_of};
 
 /// Users type the password on a graphical console, so these letters are on the same keys in QWERTY, AZERTY and QWERTZ.
 const LETTERS: &[u8; 16] = b"bcdefghjknprstvx";
@@ -21,6 +23,24 @@ impl Sealer {
         }
         // Windows requires three classes of characters.
         password + "7"
+    }
+
+    /// Derives the key with which hosts encrypt the TPM state that they save with a volume.
+    pub fn tpm_key(&self, volume: Uuid) -> [u8; ROOT_BYTES] {
+        key_of(&self.tpms, volume)
+    }
+
+    /// Seals the TPM state that a volume is imported with.
+    pub fn seal_tpm_state(&self, volume: &Urn, state: &str) -> String {
+        self.seal_secret(&name_of(volume, TPM_STATE), state)
+    }
+
+    /// Opens what [`seal_tpm_state`](Self::seal_tpm_state) sealed.
+    ///
+    /// # Errors
+    /// When it was sealed for another volume, or under another root key.
+    pub fn open_tpm_state(&self, volume: &Urn, sealed: &str) -> Result<String, UnsealError> {
+        self.open_secret(&name_of(volume, TPM_STATE), sealed)
     }
 }
 

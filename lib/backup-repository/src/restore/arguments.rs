@@ -73,6 +73,9 @@ pub(crate) enum Command {
         /// File to write a boot volume's UEFI variables to; an instance's are always written to its directory
         #[arg(long, value_name = "FILE", conflicts_with = "instance")]
         uefi_variables: Option<PathBuf>,
+        /// File to write a boot volume's TPM state to; an instance's is always written to its directory
+        #[arg(long, value_name = "FILE", conflicts_with = "instance")]
+        tpm_state: Option<PathBuf>,
     },
 }
 

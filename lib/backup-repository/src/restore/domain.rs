@@ -6,13 +6,15 @@ use std::path::Path;
 use quick_xml::Writer;
 use quick_xml::events::BytesText;
 use rempart_vault::Format;
-use rempart_vault::index::InstanceConfig;
+use rempart_vault::index::{IndexHeader, InstanceConfig};
 use uuid::Uuid;
 
 type Xml = Writer<Vec<u8>>;
 
 /// Name of the UEFI variable store, which is stored next to the XML file.
 pub(crate) const VARIABLES_FILE: &str = "nvram.fd";
+/// Name of the TPM state beside it, which is also the name that swtpm expects.
+pub(crate) const TPM_FILE: &str = "tpm2-00.permall";
 
 /// Returns the name of a volume's image file, which is stored next to the XML file.
 pub(crate) fn disk_file(volume: Uuid, format: Format) -> String {
@@ -26,12 +28,12 @@ fn word(format: Format) -> &'static str {
     }
 }
 
-/// Generates the domain XML for an instance whose disks, and UEFI variables if it has any, are in `directory`.
+/// Generates the domain XML for an instance whose files are in `directory`. `boot` describes the backup of its boot volume.
 pub(crate) fn document(
     instance: &InstanceConfig,
     directory: &Path,
     format: Format,
-    has_variables: bool,
+    boot: &IndexHeader,
 ) -> io::Result<Vec<u8>> {
     let mut xml = Writer::new_with_indent(Vec::new(), b' ', 2);
     parent(&mut xml, "domain", &[("type", "kvm")], |xml| {
@@ -41,12 +43,22 @@ pub(crate) fn document(
         let firmware = instance.uefi.then_some(("firmware", "efi"));
         parent(xml, "os", firmware.as_slice(), |xml| {
             leaf(xml, "type", &[("arch", "x86_64"), ("machine", "q35")], "hvm")?;
-            if instance.uefi && has_variables {
+            if instance.uefi && instance.windows {
+                let secure_boot = [("enabled", "yes"), ("name", "secure-boot")];
+                parent(xml, "firmware", &[], |xml| leaf(xml, "feature", &secure_boot, ""))?;
+            }
+            if instance.uefi && boot.has_uefi_variables {
                 leaf(xml, "nvram", &[], &directory.join(VARIABLES_FILE).to_string_lossy())?;
             }
             Ok(())
         })?;
-        parent(xml, "features", &[], |xml| leaf(xml, "acpi", &[], ""))?;
+        parent(xml, "features", &[], |xml| {
+            if instance.windows {
+                // This is also how `rempart import` recognises a Windows guest.
+                parent(xml, "hyperv", &[], |xml| leaf(xml, "relaxed", &[("state", "on")], ""))?;
+            }
+            leaf(xml, "acpi", &[], "")
+        })?;
         if instance.windows {
             // QEMU's default model lacks instructions that current versions of Windows require.
             leaf(xml, "cpu", &[("mode", "host-model")], "")?;
@@ -78,6 +90,10 @@ pub(crate) fn document(
             })?;
             if instance.windows {
                 leaf(xml, "graphics", &[("type", "vnc")], "")?;
+            }
+            if boot.tpm_state.is_some() {
+                let backend = [("type", "emulator"), ("version", "2.0")];
+                parent(xml, "tpm", &[("model", "tpm-crb")], |xml| leaf(xml, "backend", &backend, ""))?;
             }
             leaf(xml, "serial", &[("type", "pty")], "")
         })

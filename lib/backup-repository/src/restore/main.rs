@@ -74,13 +74,16 @@ async fn run(arguments: &Arguments) -> Result<(), String> {
                 _ => Err(format!("{broken} backups cannot be restored")),
             }
         }
-        Command::Restore { selector, output, format, uefi_variables, .. } => {
+        Command::Restore { selector, output, format, uefi_variables, tpm_state, .. } => {
             let newest = selector.newest(&all)?;
             let (keys, format) = (selector.keys()?, (*format).into());
             let (archive, index) = open(&store, newest, &keys).await.map_err(to_message)?;
             let Some(instance) = index.head.machine.as_ref().filter(|_| selector.instance.is_some()) else {
                 if let Some(file) = uefi_variables {
                     write_variables(&archive, &index, file).await?;
+                }
+                if let Some(file) = tpm_state {
+                    write_tpm_state(&archive, &index, file)?;
                 }
                 return write(&archive, &index, output, format).await;
             };
@@ -102,14 +105,16 @@ async fn run(arguments: &Arguments) -> Result<(), String> {
                 write(archive, index, &output.join(domain::disk_file(index.head.volume, format)), format)
                     .await?;
             }
-            let has_variables = index.head.has_uefi_variables;
-            if has_variables {
+            if index.head.tpm_state.is_some() {
+                write_tpm_state(&archive, &index, &output.join(domain::TPM_FILE))?;
+            }
+            if index.head.has_uefi_variables {
                 write_variables(&archive, &index, &output.join(domain::VARIABLES_FILE)).await?;
             }
             let definition = output.join("domain.xml");
             std::fs::write(
                 &definition,
-                domain::document(instance, &std::path::absolute(output).map_err(at)?, format, has_variables)
+                domain::document(instance, &std::path::absolute(output).map_err(at)?, format, &index.head)
                     .map_err(at)?,
             )
             .map_err(at)?;
@@ -172,10 +177,25 @@ async fn write_variables(archive: &Archive, index: &Index, output: &Path) -> Res
     let store = store.ok_or_else(|| {
         format!("the backup of volume {volume} as of {time} has no UEFI variables; omit --uefi-variables")
     })?;
-    let file = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(output);
-    file.and_then(|mut file| file.write_all(&store).and_then(|()| file.sync_all()))
-        .map_err(|error| format!("{}: {error}", output.display()))?;
+    write_private(output, &store)?;
     print_line(&format!("{}: UEFI variables as of {time}", output.display()))
+}
+
+/// Writes the TPM state of a backup to a new file, in swtpm's format.
+fn write_tpm_state(archive: &Archive, index: &Index, output: &Path) -> Result<(), String> {
+    let (volume, time) = (index.head.volume, index.head.time());
+    let state = archive.tpm_state(index).map_err(|error| error.to_string())?;
+    let state = state.ok_or_else(|| {
+        format!("the backup of volume {volume} as of {time} has no TPM state; omit --tpm-state")
+    })?;
+    write_private(output, &state)?;
+    print_line(&format!("{}: TPM state as of {time}", output.display()))
+}
+
+fn write_private(output: &Path, content: &[u8]) -> Result<(), String> {
+    let file = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(output);
+    file.and_then(|mut file| file.write_all(content).and_then(|()| file.sync_all()))
+        .map_err(|error| format!("{}: {error}", output.display()))
 }
 
 fn print_line(line: &str) -> Result<(), String> {

@@ -139,6 +139,7 @@ impl ControlPlane {
             .map(|snapshot| TakenSnapshot { uid: snapshot.uid, at: self.state.core().clock })
             .collect();
         let report = VolumeReport {
+            has_tpm: false,
             uid: VOLUME,
             generation: volume.generation,
             epoch: volume.epoch,

@@ -90,6 +90,7 @@ fn head(bytes: usize, taken_unix_ms: i64) -> IndexHeader {
         size_bytes: bytes as u64,
         machine: None,
         has_uefi_variables: false,
+        tpm_state: None,
         recipient: None,
         record: None,
     }

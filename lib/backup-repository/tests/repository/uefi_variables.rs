@@ -1,4 +1,5 @@
-//! A boot disk's UEFI variables are encrypted, deduplicated, verified, collected and restored like its other chunks.
+//! A boot disk's UEFI variables are encrypted, deduplicated, verified, collected and restored like its other chunks. Its TPM
+//! state is in its index.
 
 use rempart_vault::index::InstanceConfig;
 use rempart_vault::{MAX_UEFI_VARIABLES_BYTES, RepositoryError};
@@ -19,6 +20,10 @@ impl SourceDisk for BootDisk {
 
     fn uefi_variables(&self) -> Option<Vec<u8>> {
         Some(self.0.clone())
+    }
+
+    fn tpm_state(&self) -> Option<Vec<u8>> {
+        Some(b"sealed secrets".to_vec())
     }
 }
 
@@ -91,7 +96,7 @@ async fn variables_are_bounded_and_omitted_from_format_1() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rempart_restore_extracts_the_variables() {
+async fn rempart_restore_extracts_the_variables_and_the_tpm() {
     let (dir, owner) = (tempfile::tempdir().unwrap(), Identity::generate().unwrap());
     let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
     let (location, key) = (path("backups"), path("key"));
@@ -112,6 +117,10 @@ async fn rempart_restore_extracts_the_variables() {
     assert_eq!(std::fs::read(path("web/nvram.fd")).unwrap(), b"boot entries");
     let domain = std::fs::read_to_string(path("web/domain.xml")).unwrap();
     assert!(domain.contains(&format!("<nvram>{}</nvram>", path("web/nvram.fd"))), "{domain}");
+    assert!(domain.contains("<tpm"), "{domain}");
+    assert_eq!(std::fs::read(path("web/tpm2-00.permall")).unwrap(), b"sealed secrets");
+    let ended = restore(&["--time", "1970-01-01", "--output", &path("old"), "--tpm-state", &path("none")]);
+    assert!(!ended.status.success() && text(&ended.stderr).contains("has no TPM state"), "{ended:?}");
 
     let ended =
         restore(&["--time", "1970-01-01", "--output", &path("old"), "--uefi-variables", &path("none")]);

@@ -125,6 +125,7 @@ fn report(state: &State, number: usize, host: usize) -> Command {
     };
     let objects = vec![
         ObjectReport::Volume(VolumeReport {
+            has_tpm: false,
             uid: volume.uid,
             generation: of_volume.work.generation(),
             epoch: epoch(volume.placement()),

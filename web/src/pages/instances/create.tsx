@@ -27,7 +27,7 @@ import { needsPull, usePull, withPull } from "./distributions";
 import { GroupPreview } from "./groups";
 import { ImageCards, defaultGigabytes, imagesFor, minimumGigabytes } from "./images";
 import { KeyFields, privateKeyError } from "./keys";
-import { launchCommand, launchNotes, toFields, toLaunch, type BootSource, type LaunchFields } from "./launch";
+import { isCopy, launchCommand, launchNotes, toFields, toLaunch, type BootSource, type LaunchFields } from "./launch";
 import { loginName, newPassword } from "./login";
 import { Sizes, quotaExceededBy } from "./sizes";
 import { Summary } from "./summary";
@@ -64,6 +64,7 @@ function sourceDefaults(source: BootSource, { images, storageSkus }: Catalogue) 
     source,
     sourceName: image ? imageName(image, images) : "",
     hardwareProfile: "",
+    newTpm: false,
     volumeSku: usesImage(source) ? (defaultOf(storageSkus)?.metadata.name ?? "") : "",
     sizeGB: image ? String(defaultGigabytes(image)) : "",
   };
@@ -100,7 +101,10 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
     value: fields[key],
     onValue: (value: LaunchFields[K]) => set({ [key]: value }),
   });
-  const tick = (key: "publicIp" | "allowWeb" | "isProtected") => ({ checked: fields[key], onValue: bind(key).onValue });
+  const tick = (key: "publicIp" | "allowWeb" | "isProtected" | "newTpm") => ({
+    checked: fields[key],
+    onValue: bind(key).onValue,
+  });
   const { source, network } = fields;
   const imageOf = ({ source, sourceName }: LaunchFields) =>
     catalogue.images.find((item) => usesImage(source) && imageName(item, catalogue.images) === sourceName);
@@ -263,6 +267,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
           <Checkbox label={t.deletionProtection} hint={t.launchProtectionHint} {...tick("isProtected")} />
           <details>
             <summary>{t.advancedOptions}</summary>
+            {isCopy(source) && <Checkbox label={t.newTpm} hint={t.newTpmHint} {...tick("newTpm")} />}
             <div class="columns">
               <Select label={t.zone} {...bind("zone")} empty={t.automatic} options={catalogue.zones} />
               <Select label={t.securityGroup} options={catalogue.groups} {...bind("group")} />

@@ -53,6 +53,7 @@ export function Facts({ view, nics, publicAddresses, size, boot }: FactsProps) {
       <Fact term={t.hardware}>
         {t.hardwareProfiles[hardwareProfileOf(view)]} {!isManaged && <ChangeHardware view={view} />}
       </Fact>
+      {boot?.status?.tpm && <Fact term="TPM">{t.tpmOnBootVolume}</Fact>}
       <Fact term={t.zone}>{spec.zone}</Fact>
       <Fact term={t.image}>{nameOf(image ?? "")}</Fact>
       {!isManaged && !status?.rescue && (

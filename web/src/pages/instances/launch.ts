@@ -14,6 +14,8 @@ export const BOOT_SOURCES = Object.keys(SOURCES) as (keyof typeof SOURCES)[];
 /** The choices of the form. A request names an ISO image like any other image. */
 export type BootSource = keyof typeof SOURCES | "iso";
 
+export const isCopy = (source: BootSource) => source === "snapshot" || source === "backup";
+
 /** The values of the form fields. An empty text selects the server's default. */
 export interface LaunchFields {
   source: BootSource;
@@ -23,6 +25,7 @@ export interface LaunchFields {
   volumeSku: string;
   zone: string;
   hardwareProfile: string;
+  newTpm: boolean;
   /** The network, or empty for an instance without a NIC. */
   network: string;
   group: string;
@@ -48,6 +51,7 @@ export function toLaunch(fields: LaunchFields, createWorkspace: boolean): Launch
     ...(sku && { sku }),
     ...(zone && { zone }),
     ...(hardwareProfile && { hardwareProfile }),
+    ...(isCopy(source) && fields.newTpm && { newTpm: true }),
     ...(createsVolume && sizeGB && { sizeGB: Number(sizeGB) }),
     ...(createsVolume && volumeSku && { volumeSku }),
     network: network ? nic : { none: true },
@@ -71,6 +75,7 @@ export function toFields(launch: Launch): LaunchFields {
     volumeSku: asText(launch.volumeSku),
     zone: asText(launch.zone),
     hardwareProfile: asText(launch.hardwareProfile),
+    newTpm: launch.newTpm === true,
     network: network?.none === true ? "" : asText(network?.name) || DEFAULT_NETWORK,
     group: asText(asList(network?.securityGroups)[0]) || DEFAULT_NETWORK,
     publicIp: network?.publicIp === true,
@@ -102,6 +107,7 @@ export const launchCommand = (name: string, launch: Launch, scope: Scope) =>
     flag("--sku", launch.sku),
     flag("--zone", launch.zone),
     flag("--hardware-profile", launch.hardwareProfile),
+    launch.newTpm && "--new-tpm",
     flag("--size-gb", launch.sizeGB),
     flag("--volume-sku", launch.volumeSku),
     ...networkFlags(launch.network),

@@ -197,7 +197,7 @@ fn restarted_agent_empties_a_full_pool() {
     let cluster = Cluster::start();
     let before = cluster.host("h1");
     let (plain, driver) = before.create(8, VolumeContent::Image(&before.base_image()));
-    driver.save_uefi_variables(SavePoint::Snapshot(SNAPSHOTS[0]), Some("saved")).unwrap();
+    driver.save_firmware_state(SavePoint::Snapshot(SNAPSHOTS[0]), Some("saved")).unwrap();
     SNAPSHOTS.iter().for_each(|snapshot| driver.take_snapshot(*snapshot).unwrap());
     driver.record_backup(SNAPSHOTS[0], Generation { started_unix_ms: 1, backup: SNAPSHOTS[0] }).unwrap();
     let (encrypted, _) = Storage { encrypted: true, ..before.clone() }.create(8, VolumeContent::Blank);
@@ -211,7 +211,7 @@ fn restarted_agent_empties_a_full_pool() {
     let [plain, encrypted] = [plain, encrypted].map(|uid| storage.driver(uid));
     assert!(encrypted.reload().unwrap().unwrap().encrypted);
     assert!(plain.grow(16 * MIB).unwrap_err().is_out_of_space());
-    plain.save_uefi_variables(SavePoint::Snapshot(SNAPSHOTS[0]), None).unwrap();
+    plain.save_firmware_state(SavePoint::Snapshot(SNAPSHOTS[0]), None).unwrap();
     plain.drop_snapshot(SNAPSHOTS[0]).unwrap();
     plain.delete().and_then(|()| encrypted.delete()).unwrap();
     cluster.wait_until_empty();

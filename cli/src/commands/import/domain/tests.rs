@@ -57,7 +57,7 @@ fn supported_settings_are_kept_and_the_rest_listed() {
     let disk = |(path, format): (&str, &str)| ForeignDisk {
         path: path.into(),
         format: format.into(),
-        serial: String::new(),
+        ..ForeignDisk::default()
     };
     assert_eq!(vm.disks, disks.map(disk));
     let dropped = vm.dropped.join("; ");

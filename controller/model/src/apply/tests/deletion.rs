@@ -156,6 +156,7 @@ fn failed_volume_in_use_is_not_removed() {
     world.deleted(&volume("boot"));
     let uid = world.get(&volume("boot")).uid;
     let missing = |failure| VolumeReport {
+        has_tpm: false,
         uid,
         generation: 2,
         epoch: 1,

@@ -109,7 +109,10 @@ fn windows_gets_drivers_and_time_to_shut_down_and_keeps_its_platform() {
     world.launched("early", json!({"hardwareProfile": "windows"}));
     world.add_iso("public", "virtio-drivers", 1);
     world.add_iso("t1", "setup", 5);
-    world.launched("vm", json!({"image": "setup", "sizeGB": 2, "hardwareProfile": "windows"}));
+    world
+        .workflow(&vm, "launch", json!({"image": "setup", "sizeGB": 2, "hardwareProfile": "windows"}))
+        .unwrap();
+    world.converge();
     let sizes = |world: &World, urn| -> Vec<_> {
         world.get(urn).loaded_cds().iter().map(|cd| cd.map_or(0, |cd| cd.size_bytes >> 30)).collect()
     };

@@ -127,6 +127,7 @@ fn active_volume_with_failure_stays_active() {
     let mut world = World::with_active_instance();
     let uid = world.get(&volume("boot")).uid;
     let report = VolumeReport {
+        has_tpm: false,
         uid,
         generation: 1,
         epoch: 1,

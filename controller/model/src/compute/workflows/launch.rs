@@ -10,7 +10,7 @@ use rempart_api::portability::SERIAL;
 use rempart_api::protection::{DELETION_PROTECTION, ON};
 use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::workflow::{Launch, NetworkOptions};
-use rempart_api::{ErrorCode, Kind, Reference, Urn, login};
+use rempart_api::{ErrorCode, Kind, Reference, Urn, login, tpm};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -140,6 +140,12 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
                     "must have at most 64 volumes; got {}",
                     request.data_volumes.len()
                 ),
+            ));
+        }
+        if request.new_tpm && request.snapshot.is_none() && request.backup.is_none() {
+            return Err(invalid(
+                "/newTpm",
+                message!("tpm.needs-source", "applies only to a snapshot or backup"),
             ));
         }
         let workspace = workspace_of(instance);
@@ -302,6 +308,9 @@ impl Planner<'_> {
                 return Err(invalid("/sizeGB", why));
             }
             std::sync::Arc::make_mut(boot).size_gb = size_gb;
+        }
+        if let Some(boot) = puts.first_mut().filter(|_| request.new_tpm) {
+            boot.extensions.insert(tpm::TPM_STATE.to_owned(), tpm::NEW.to_owned());
         }
         let volumes = puts.iter().map(|put| put.urn.clone()).collect();
         puts.into_iter().try_for_each(|put| self.add(put, Some(instance), request))?;

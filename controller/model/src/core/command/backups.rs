@@ -36,6 +36,9 @@ pub struct DiskRead {
     pub bytes: Option<u64>,
     /// A full read found changes that the tracking had not recorded.
     pub found_untracked_changes: bool,
+    /// The backup has the state of the disk's TPM.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub has_tpm: bool,
 }
 
 /// The result of a probe of a target or bucket.

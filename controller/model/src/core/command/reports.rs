@@ -49,6 +49,11 @@ impl ObjectReport {
         matches!(self, Self::Volume(report) if report.locked)
     }
 
+    /// Returns whether this reports a volume with a TPM.
+    pub(crate) fn has_tpm(&self) -> bool {
+        matches!(self, Self::Volume(report) if report.has_tpm)
+    }
+
     /// Returns whether this reports on a managed service.
     pub(crate) fn has_service(&self) -> bool {
         matches!(self, Self::Instance(report) if report.service.is_some())
@@ -85,6 +90,9 @@ pub struct VolumeReport {
     /// Whether the tenant holds the key, and the host does not have it.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub locked: bool,
+    /// Whether a TPM belongs to the volume.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub has_tpm: bool,
 }
 
 /// The snapshots that a volume has.

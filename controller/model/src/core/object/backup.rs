@@ -135,6 +135,12 @@ pub struct BackupDisk {
     /// The backup relied on change tracking that a later one found to be wrong.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub may_lack_changes: bool,
+    /// Whether the volume had a TPM at the time.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub has_tpm: bool,
+    /// Whether the host had no state of that TPM to store.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub lacks_tpm_state: bool,
 }
 
 impl BackupDisk {
@@ -150,6 +156,8 @@ impl BackupDisk {
             read_bytes: None,
             last_full_read: None,
             may_lack_changes: false,
+            has_tpm: detail.has_tpm,
+            lacks_tpm_state: false,
         }
     }
 }

@@ -60,6 +60,9 @@ pub struct SnapshotVolume {
     pub size_gb: u32,
     /// The host's progress for this volume.
     pub state: SnapshotState,
+    /// Whether the volume had a TPM at the time.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub has_tpm: bool,
 }
 
 /// The state of a snapshot on one volume.

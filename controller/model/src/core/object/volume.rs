@@ -49,6 +49,22 @@ pub struct VolumeDetail {
     pub pool: Option<Box<VolumePool>>,
     /// Set if `content` is a LUKS container. Both are dropped once the host has created the volume.
     pub encrypted_upload: Option<Box<EncryptedUpload>>,
+    /// Whether a TPM belongs to the volume. Its host then refuses to start a guest with a new one.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub has_tpm: bool,
+    /// The state of an imported TPM, until the host has created the volume.
+    pub imported_tpm: Option<Box<ImportedTpm>>,
+}
+
+/// The TPM state that a volume is created with.
+#[serde_with::skip_serializing_none]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ImportedTpm {
+    /// swtpm's state file, as the leader has sealed it.
+    pub state: String,
+    /// The encoded UEFI variable store that goes with it.
+    pub uefi_variables: Option<String>,
 }
 
 /// A file that was uploaded to an encrypted volume and is stored in a LUKS container.

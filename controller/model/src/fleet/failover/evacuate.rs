@@ -170,8 +170,13 @@ impl Tx {
     fn recover_volume(&mut self, before: &Object) -> VolumeOutcome {
         let snapshots_gb = self.discard_lost_snapshots(before);
         let (backup, mut image) = (self.state.newest_backup(before).map(|(from, _)| from), None);
+        let has_tpm = backup.is_some_and(|from| {
+            let source = self.state.by_uid(from.backup).map(|source| &source.detail);
+            matches!(source, Some(Detail::Backup(detail)) if detail.disk(from.volume).has_tpm)
+        });
         self.change_object(before.uid, |tx, object| {
             let Detail::Volume(volume) = &mut object.detail else { return };
+            (volume.has_tpm, volume.imported_tpm) = (has_tpm, None);
             image = volume.capture.take().map(|capture| capture.image);
             (volume.content, volume.copied_from, volume.encrypted_upload) = (None, None, None);
             (volume.snapshots_gb, volume.gone) = (snapshots_gb, backup.is_none());

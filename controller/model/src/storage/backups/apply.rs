@@ -32,6 +32,7 @@ use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
+use crate::storage::volumes::tpm::wants_new_tpm;
 
 impl Tx {
     /// Asks the volume's host for a snapshot, which it then copies.
@@ -41,7 +42,13 @@ impl Tx {
             let (size_gb, volume_detail) = self.check_snapshot_source(Operation::TakeSnapshot, &volume)?;
             let Spec::BlockStorage(volume_spec) = &volume.spec else { continue };
             let (urn, uid) = (&volume.urn, volume.uid);
-            members.push(SnapshotVolume { volume: urn.clone(), uid, size_gb, state: SnapshotState::Asked });
+            members.push(SnapshotVolume {
+                volume: urn.clone(),
+                uid,
+                size_gb,
+                state: SnapshotState::Asked,
+                has_tpm: volume_detail.has_tpm,
+            });
             disks.push(BackupDisk::of(&volume, volume_spec, volume_detail));
         }
         let mut disks = disks.into_iter();
@@ -343,6 +350,7 @@ impl Tx {
         }
         if let Detail::Volume(detail) = &mut object.detail {
             detail.boot = disk.boot;
+            detail.has_tpm |= disk.has_tpm && !wants_new_tpm(&object.extensions);
             // Override the SKU: only the tenant's key opens this backup.
             if disk.customer_key.is_some() {
                 (detail.encrypted, detail.customer_key) = (true, Some(Box::default()));

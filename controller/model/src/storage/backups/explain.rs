@@ -41,6 +41,14 @@ pub(crate) fn explain(state: &State, object: &Object, backup: &BackupDetail) -> 
             ),
         ),
         _ if object.may_lack_changes() => ("UntrackedChanges", untracked_changes_message()),
+        _ if backup.disks().any(|disk| disk.lacks_tpm_state) && !object.is_deleting() => (
+            "TpmStateLost",
+            message!(
+                "backup.lacks-tpm",
+                "The TPM's state was missing or damaged, so this backup has only the disks. Keep an earlier backup, or launch this one \
+                 with --new-tpm."
+            ),
+        ),
         Some((BackupTask::Check, _)) => (
             "BeingVerified",
             message!(

@@ -11,7 +11,7 @@ use super::lineage::base_of;
 use crate::core::agents::AgentFeature;
 use crate::core::command::backups::DiskRead;
 use crate::core::message::Message;
-use crate::core::object::{BackupDetail, BackupDisk, Detail, Object};
+use crate::core::object::{BackupDetail, Detail, Object};
 use crate::core::planner::Planner;
 use crate::core::refusal::Refusal;
 use crate::core::state::State;
@@ -27,32 +27,47 @@ pub(super) fn may_track_changes(state: &State) -> bool {
 impl Tx {
     /// Records the read statistics of `backup`'s disks in `detail`.
     pub(super) fn record_reads(&mut self, backup: &Object, detail: &mut BackupDetail, reads: &[DiskRead]) {
+        let target = detail.target_urn();
         for (disk, read) in detail.disks_mut().zip(reads) {
             let (volume, size_bytes) = (disk.volume_uid, u64::from(disk.size_gb) << 30);
             let inherited =
                 base_of(&self.state, disk).and_then(|base| base.disk(Some(volume)).last_full_read);
             disk.read_bytes = read.bytes.map(|bytes| bytes.min(size_bytes));
+            disk.has_tpm |= read.has_tpm;
+            disk.lacks_tpm_state = disk.has_tpm && !read.has_tpm;
             let is_full =
                 disk.read_bytes == Some(size_bytes) || disk.base.is_none() || read.found_untracked_changes;
             disk.last_full_read = if is_full { Some(backup.uid) } else { inherited };
             if read.found_untracked_changes {
-                self.mark_possibly_incomplete(backup, volume, inherited);
+                self.mark_possibly_incomplete(backup, &target, volume, inherited);
             }
         }
     }
 
-    /// Marks all backups of `volume` that descend from `last_full_read`, because the time of the untracked change is unknown.
-    fn mark_possibly_incomplete(&mut self, reporter: &Object, volume: Uuid, last_full_read: Option<Uuid>) {
-        let descends = |disk: &BackupDisk| {
-            disk.volume_uid == volume && disk.base.is_some() && disk.last_full_read == last_full_read
+    /// Marks the incremental backups of `volume` since `last_full_read` in `target`, because the time of the untracked change is unknown.
+    fn mark_possibly_incomplete(
+        &mut self,
+        reporter: &Object,
+        target: &Urn,
+        volume: Uuid,
+        last_full_read: Option<Uuid>,
+    ) {
+        let since = last_full_read.and_then(|uid| self.state.by_uid(uid)).map(|full| full.created_at);
+        let is_suspect = |object: &Object, other: &BackupDetail| {
+            let disk = other.disk(Some(volume));
+            let is_later = match other.target_urn() == *target {
+                true => disk.last_full_read == last_full_read,
+                // The backups in other targets have their own full reads, but rely on the same record of changes.
+                false => Some(object.created_at) >= since,
+            };
+            other.is_stored() && disk.base.is_some() && disk.last_full_read != Some(object.uid) && is_later
         };
-        let affected = backups_of(&self.state, &reporter.urn, &[volume]).filter(|(object, other)| {
-            other.is_stored() && Some(object.uid) != last_full_read && other.disks().any(descends)
-        });
+        let affected = backups_of(&self.state, &reporter.urn, &[volume])
+            .filter(|(object, other)| is_suspect(object, other));
         let affected: Vec<_> = affected.map(|(object, _)| object.clone()).collect();
         for mut object in affected {
             if let Detail::Backup(detail) = &mut object.detail {
-                detail.disks_mut().for_each(|disk| disk.may_lack_changes |= descends(disk));
+                detail.disks_mut().for_each(|disk| disk.may_lack_changes |= disk.volume_uid == volume);
             }
             self.write(object);
         }

@@ -10,6 +10,7 @@ use crate::core::object::{CopiedFrom, Detail, Object};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::tx::Tx;
 use crate::storage::volumes::space::SpaceRequest;
+use crate::storage::volumes::tpm::wants_new_tpm;
 
 impl Tx {
     /// Sets up a new volume that is cloned from a snapshot. It is created on the snapshot's host.
@@ -79,6 +80,7 @@ impl Tx {
         self.assign_volume(object, &placement.host);
         if let Detail::Volume(detail) = &mut object.detail {
             (detail.content, detail.boot) = (content, source.boot);
+            detail.has_tpm |= member.has_tpm && !wants_new_tpm(&object.extensions);
             detail.copied_from = Some(CopiedFrom { volume: member.uid, snapshot: found.uid });
         }
         Ok(())

@@ -163,12 +163,14 @@ impl Tx {
             differs
         });
         let lock_changed = std::mem::replace(&mut volume.locked, report.locked) != report.locked;
+        let gains_tpm = report.has_tpm && !volume.has_tpm;
+        volume.has_tpm |= gains_tpm;
         if absent {
             volume.work.unbind();
             let urn = object.urn.clone();
             self.write(object);
             self.finish_deletion(&urn);
-        } else if capture_changed || lock_changed || *volume.work.observed() != observed {
+        } else if capture_changed || lock_changed || gains_tpm || *volume.work.observed() != observed {
             volume.work.report(observed);
             if report.present && report.failure.is_none() {
                 // The host must learn that the volume exists before any other host can take it over.
@@ -179,6 +181,9 @@ impl Tx {
                 // The volume is a full copy, so the controllers and the host can delete the container.
                 if volume.encrypted_upload.take().is_some() {
                     volume.content = None;
+                    volume.work.change(before.resource_version);
+                }
+                if volume.imported_tpm.take().is_some() {
                     volume.work.change(before.resource_version);
                 }
                 self.finish_resize(&mut object);

@@ -7,7 +7,7 @@ use rempart_api::storage::{BlobFormat, BlobSpec, BlockStorageSpec, BootMode, Vol
 use rempart_api::{Reference, Urn};
 use uuid::Uuid;
 
-use crate::core::object::{CopiedFrom, Detail, Object, VolumeDetail};
+use crate::core::object::{CopiedFrom, Detail, ImportedTpm, Object, VolumeDetail};
 use crate::core::state::State;
 use crate::storage::snapshots::desired::{DesiredSnapshot, desired_snapshot, restore};
 
@@ -46,6 +46,12 @@ pub struct DesiredVolume {
     pub limits: Option<VolumeLimits>,
     /// The volume's storage pool.
     pub pool: Option<VolumePool>,
+    /// Whether a TPM belongs to the volume.
+    pub has_tpm: bool,
+    /// Whether the volume does without the TPM of its snapshot or backup.
+    pub starts_with_new_tpm: bool,
+    /// The TPM state that the volume is created with.
+    pub imported_tpm: Option<Box<ImportedTpm>>,
     /// The request that last changed this; for logs.
     pub request_id: Option<Uuid>,
     /// Data for recreating the resource.
@@ -94,6 +100,10 @@ impl State {
             limits: self.volume_limits(object),
             // A pooled volume that its host lacked after a restore may be in use on another host.
             pool: object.pool().filter(|_| !volume.gone).cloned(),
+            has_tpm: volume.has_tpm,
+            // A recovery restores the volume's own backup, whose TPM it must keep.
+            starts_with_new_tpm: super::tpm::wants_new_tpm(&object.extensions) && !volume.has_tpm,
+            imported_tpm: volume.imported_tpm.clone(),
             request_id: volume.work.request_id(),
             origin: ResourceOrigin {
                 urn: object.urn.clone(),

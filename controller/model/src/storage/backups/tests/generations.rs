@@ -210,23 +210,34 @@ fn untracked_changes_put_the_backups_since_the_last_full_read_in_doubt() {
     world.upgrade(6);
     let backups = [
         ("a", Some(1024)),
+        ("other-a", Some(1024)),
         ("b", Some(4)),
+        ("other-b", Some(4)),
         ("c", Some(1024)),
         ("d", Some(8)),
+        ("other-c", Some(8)),
         ("e", None),
         ("f", Some(1024)),
     ];
+    world.created(&target().with_name("other"), json!({ "place": "/mnt/other" }));
     for (name, read_mb) in backups {
-        begin(&mut world, name);
+        let mut spec = of_volume("data");
+        spec["target"] = json!(if name.starts_with("other") { "other" } else { "main" });
+        world.created(&backup(name), spec);
+        world.report("h1");
         let BackupEvent::StoredGeneration(mut report) = stored(&world, name, 1) else { panic!() };
-        report.reads =
-            vec![crate::DiskRead { bytes: read_mb.map(|mb| mb << 20), found_untracked_changes: name == "f" }];
+        report.reads = vec![crate::DiskRead {
+            bytes: read_mb.map(|mb| mb << 20),
+            found_untracked_changes: name == "f",
+            has_tpm: false,
+        }];
         world.back_up(&backup(name), BackupEvent::StoredGeneration(report));
         world.report("h1");
         assert_eq!(world.status(&backup(name))["readMB"].as_u64(), read_mb);
     }
     let is_doubted = |name| world.status(&backup(name))["conditions"][0]["reason"] == "UntrackedChanges";
-    assert_eq!(backups.map(|(name, _)| is_doubted(name)), [false, false, false, true, true, false]);
+    let doubted: Vec<_> = backups.iter().map(|(name, _)| *name).filter(|name| is_doubted(*name)).collect();
+    assert_eq!(doubted, ["d", "other-c", "e"]);
 }
 
 #[test]

@@ -1,15 +1,17 @@
-//! Saves each change of a guest's UEFI variables with its boot volume, where its next host finds them after a failover.
+//! Saves each change of a guest's UEFI variables and TPM with its boot volume, where its next host finds them after a failover.
 //!
-//! QEMU keeps the variables in a file on this host, so a power cut loses the changes of the last second.
+//! QEMU and swtpm keep them in files on this host, so a power cut loses the changes of the last second.
 
-use super::Executor;
 use super::uefi_variables::uefi_boot_volume;
+use super::{Executor, tpm};
 use crate::desired::{Object, Presence};
 use crate::disk::saved_variables::SavePoint;
+use crate::disk::tpm::working_copy;
 use crate::disk::{DiskError, uefi_variables};
 use crate::ledger::{InstanceRecord, LedgerSnapshot};
 use crate::periodic;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 use uuid::Uuid;
 
@@ -17,31 +19,33 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The granularity of modification times, with a margin. A younger file may change again without getting a new time.
 const CLOCK_TICK: Duration = Duration::from_millis(50);
 
-/// The progress of saving the variables of the guests that boot from one storage pool.
-pub struct UefiSync {
+/// The progress of saving the firmware state of the guests that boot from one storage pool.
+pub struct FirmwareSync {
     executor: Executor,
     /// The id of that pool; `None` for the host's own disk.
     pool: Option<Uuid>,
     /// For each guest, the volume that has its store, and the modification time of that store.
     saved: BTreeMap<Uuid, (Uuid, SystemTime)>,
+    /// For each guest with a TPM, the latest modification time of its working copy when that was saved.
+    saved_tpms: BTreeMap<Uuid, SystemTime>,
     /// The guests whose failure has been logged.
     failing: BTreeSet<Uuid>,
 }
 
-impl UefiSync {
+impl FirmwareSync {
     pub(crate) fn new(executor: Executor, pool: Option<Uuid>) -> Self {
-        Self { executor, pool, saved: BTreeMap::new(), failing: BTreeSet::new() }
+        Self { executor, pool, saved: BTreeMap::new(), saved_tpms: BTreeMap::new(), failing: BTreeSet::new() }
     }
 
     /// Saves changes until the process exits. Each storage pool gets a thread, so that one that hangs delays no other.
     pub fn spawn(executor: Executor) -> std::io::Result<()> {
         let mut served = BTreeSet::new();
-        periodic::spawn("uefi-sync", INTERVAL, move || {
+        periodic::spawn("firmware-sync", INTERVAL, move || {
             let ledger = executor.ledger.lock().snapshot();
             let pools: BTreeSet<_> = ledger.volumes.keys().map(|volume| pool_of(&ledger, *volume)).collect();
             for pool in &pools - &served {
                 let mut sync = Self::new(executor.clone(), pool);
-                if periodic::spawn("uefi-sync", INTERVAL, move || sync.save_changes()).is_ok() {
+                if periodic::spawn("firmware-sync", INTERVAL, move || sync.save_changes()).is_ok() {
                     served.insert(pool);
                 }
             }
@@ -53,29 +57,52 @@ impl UefiSync {
         let guests = ledger
             .instances
             .iter()
-            .filter_map(|(uid, record)| Some((*uid, owned_boot_volume(&ledger, record)?)));
+            .filter_map(|(uid, record)| Some((*uid, record.instance.volumes().next()?)));
         let guests: BTreeMap<Uuid, Uuid> =
             guests.filter(|(_, volume)| pool_of(&ledger, *volume) == self.pool).collect();
-        self.saved.retain(|guest, _| guests.contains_key(guest));
+        let is_owned = |guest: &Uuid| {
+            ledger.instances.get(guest).is_some_and(|record| owned_boot_volume(&ledger, record).is_some())
+        };
+        let has_tpm = |guest: &Uuid| {
+            ledger.instances.get(guest).is_some_and(|record| record.instance.is_windows())
+                && guests.get(guest).is_some_and(|volume| tpm::owns(&ledger, *guest, *volume))
+        };
+        self.saved.retain(|guest, _| guests.contains_key(guest) && is_owned(guest));
+        self.saved_tpms.retain(|guest, _| has_tpm(guest));
         self.failing.retain(|guest| guests.contains_key(guest));
-        for (guest, volume) in guests {
-            match self.save(guest, volume) {
-                Ok(()) => _ = self.failing.remove(&guest),
-                Err(error) if self.failing.insert(guest) => {
-                    tracing::warn!(instance = %guest, %error, "cannot save UEFI variables for a failover; retrying");
+        for (guest, volume) in &guests {
+            let tpm = if has_tpm(guest) { self.save_tpm(*guest) } else { Ok(()) };
+            let variables = if is_owned(guest) { self.save_variables(*guest, *volume) } else { Ok(()) };
+            match tpm.and(variables) {
+                Ok(()) => _ = self.failing.remove(guest),
+                Err(error) if self.failing.insert(*guest) => {
+                    tracing::warn!(instance = %guest, %error, "cannot save the firmware state for a failover; retrying");
                 }
                 Err(_) => {}
             }
         }
     }
 
-    fn save(&mut self, guest: Uuid, volume: Uuid) -> Result<(), DiskError> {
-        let run_dir = self.executor.host.data.run_dir(guest);
-        let modified = run_dir.join(uefi_variables::FILE).metadata().and_then(|file| file.modified());
-        let Some(modified) = modified.ok().filter(|at| self.saved.get(&guest) != Some(&(volume, *at))) else {
+    fn save_tpm(&mut self, guest: Uuid) -> Result<(), DiskError> {
+        let data = &self.executor.host.data;
+        let files = [working_copy::state_file(data, guest), data.run_dir(guest).join(uefi_variables::FILE)];
+        let modified = files.iter().filter_map(|file| modified_at(file)).max();
+        let Some(modified) = modified.filter(|at| self.saved_tpms.get(&guest) != Some(at)) else {
             return Ok(());
         };
-        let is_settled = !modified.elapsed().is_ok_and(|age| age < CLOCK_TICK);
+        let is_settled = is_settled(modified);
+        self.executor.save_tpm_changes(guest)?;
+        self.saved_tpms.extend(is_settled.then_some((guest, modified)));
+        Ok(())
+    }
+
+    fn save_variables(&mut self, guest: Uuid, volume: Uuid) -> Result<(), DiskError> {
+        let run_dir = self.executor.host.data.run_dir(guest);
+        let modified = modified_at(&run_dir.join(uefi_variables::FILE));
+        let Some(modified) = modified.filter(|at| self.saved.get(&guest) != Some(&(volume, *at))) else {
+            return Ok(());
+        };
+        let is_settled = is_settled(modified);
         let encoded = uefi_variables::read(&run_dir).map_err(DiskError::at(&run_dir))?;
         let driver = self.executor.disks.volume(volume)?;
         // Saving the variables of other guests may have taken long enough for this one to leave.
@@ -83,11 +110,19 @@ impl UefiSync {
         let is_owned = ledger.instances.get(&guest).and_then(|record| owned_boot_volume(&ledger, record))
             == Some(volume);
         if is_owned && !encoded.is_empty() && matches!(driver.observe(), Ok(Some(_))) {
-            driver.save_uefi_variables(SavePoint::Guest(guest), Some(&encoded))?;
+            driver.save_firmware_state(SavePoint::Guest(guest), Some(&encoded))?;
             self.saved.extend(is_settled.then_some((guest, (volume, modified))));
         }
         Ok(())
     }
+}
+
+fn modified_at(path: &Path) -> Option<SystemTime> {
+    path.metadata().and_then(|file| file.modified()).ok()
+}
+
+fn is_settled(modified: SystemTime) -> bool {
+    !modified.elapsed().is_ok_and(|age| age < CLOCK_TICK)
 }
 
 fn pool_of(ledger: &LedgerSnapshot, volume: Uuid) -> Option<Uuid> {
