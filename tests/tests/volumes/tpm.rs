@@ -149,7 +149,9 @@ async fn secrets_survive_each_operation(in_ceph: bool) {
         verified(&lab, "all").await;
     }
     for directory in [target.path(), &lab.agent.data_dir, &other.agent.data_dir] {
-        assert_eq!(files_with(directory, "last-of-all"), "");
+        // The guest itself has printed the secret on its console.
+        let files = files_with(directory, "last-of-all");
+        assert!(files.lines().all(|file| file.ends_with("/serial.log")), "{files}");
     }
     other.fail_over(&mut lab).await;
     assert_unseals(&lab, &web, 1, "last-of-all").await;

@@ -63,8 +63,10 @@ async fn guest_boots_securely_with_its_password_and_drivers_and_switches_to_virt
         &lab,
         "run refused --image unsigned --size-gb 1 --no-network --hardware-profile windows --timeout 120",
     );
+    other.follow(&mut lab, "refused").await;
     lab.wait_for_console(&booted(&lab, "refused", 0).await, "Access Denied").await;
     run(&lab, "remove refused --yes");
+    other.follow(&mut lab, "web").await;
     run(&lab, "rescue web --image unsigned --timeout 120");
     lab.wait_for_console(&uid, "installer: waiting").await;
 
