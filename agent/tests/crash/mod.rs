@@ -59,7 +59,7 @@ const END_AFTER: &str = "CRASH_END_AFTER";
 const CONTROLLER: &str = "CRASH_CONTROLLER";
 
 /// The desired changes, in order.
-const STAGES: [Phase; 18] = [
+const STAGES: [Phase; 20] = [
     Phase::Create,
     Phase::GrowRunning,
     Phase::Limit,
@@ -67,6 +67,7 @@ const STAGES: [Phase; 18] = [
     Phase::Attach,
     Phase::AttachRestored,
     Phase::AttachNic,
+    Phase::InsertCd,
     Phase::Detach,
     Phase::Stop,
     Phase::Thaw,
@@ -77,6 +78,7 @@ const STAGES: [Phase; 18] = [
     Phase::Capture,
     Phase::Captured,
     Phase::Rebuild,
+    Phase::Rescue,
     Phase::Remove,
 ];
 
@@ -93,6 +95,7 @@ enum Phase {
     AttachRestored,
     /// Hot-plugs a second NIC.
     AttachNic,
+    InsertCd,
     /// The guest has no operating system to acknowledge the hot-unplug, so the disk stays attached until power-off.
     Detach,
     Stop,
@@ -107,6 +110,7 @@ enum Phase {
     Captured,
     /// Replaces the boot volume with a new one from the image.
     Rebuild,
+    Rescue,
     Remove,
 }
 
@@ -240,7 +244,7 @@ impl DesiredGuest {
         let volumes = vec![volume(Some(blob.clone())), Volume { pool, ..volume(None) }];
         let hardware = Hardware {
             gpus: None,
-            cd_drives: Vec::new(),
+            cd_drives: vec![None],
             emulated_devices: false,
             windows: false,
             machine: "pc-q35-7.2".into(),
@@ -321,6 +325,8 @@ impl DesiredGuest {
                 self.disks().push(disk);
             }
             Phase::AttachNic => self.instance.hardware.as_mut().unwrap().nics.push(nic(6)),
+            Phase::InsertCd => self.instance.hardware.as_mut().unwrap().cd_drives[0] = Some(upload.clone()),
+            Phase::Rescue => self.instance.rescue = Some(Seed::default()),
             Phase::Restore => {
                 let restore = Restore { id: Uuid::now_v7(), snapshot: self.snapshot };
                 self.volumes[0].restore = Some(restore);
@@ -584,7 +590,7 @@ impl Fixture {
         }
         let log = fs::read(data.run_dir(wanted.instance.uid).join("serial.log")).unwrap();
         let is_marked = String::from_utf8_lossy(&log).contains("rempart: first boot with volume");
-        assert_eq!(is_marked, phase == Phase::Rebuild, "turn {turn}, {phase:?}");
+        assert_eq!(is_marked, matches!(phase, Phase::Rebuild | Phase::Rescue), "turn {turn}, {phase:?}");
         let copies = if phase == Phase::Capture {
             vec![data.capture_file(wanted.volumes[0].uid, wanted.image)]
         } else {
@@ -594,7 +600,7 @@ impl Fixture {
         let uploads = self.controller.upload_count(&wanted.image.to_string());
         assert_eq!(
             uploads >= 1,
-            matches!(phase, Phase::Capture | Phase::Captured | Phase::Rebuild),
+            matches!(phase, Phase::Capture | Phase::Captured | Phase::Rebuild | Phase::Rescue),
             "turn {turn}, {phase:?}"
         );
     }
@@ -630,6 +636,9 @@ impl Fixture {
             assert_eq!(taps.contains(&rempart_net::tap(nic.uid)), running, "turn {turn}: {taps}");
             assert_eq!(definition.matches(&nic.mac).count(), 1, "turn {turn}: {definition}");
         }
+        let cd = wanted.instance.hardware.as_ref().unwrap().cd_drives[0].as_ref();
+        let has_cd = definition.contains(host(&self.directory).images.file(&self.upload).to_str().unwrap());
+        assert_eq!(has_cd, cd.is_some(), "turn {turn}: {definition}");
         assert!(!definition.contains("<link state='down'"), "turn {turn}: {definition}");
     }
 
@@ -787,7 +796,10 @@ fn an_agent() {
                 pressed.insert(uid, ButtonPress { generation, ago, last_ago: Duration::ZERO });
             }
             Action::SendCapture { .. } => sent = true,
-            Action::AttachNic { .. } | Action::GiveKey(_) | Action::MarkFirstBoot { .. } => {
+            Action::AttachNic { .. }
+            | Action::GiveKey(_)
+            | Action::MarkFirstBoot { .. }
+            | Action::MarkRescue(..) => {
                 taken_once.insert(action.name());
             }
             Action::DetachDisk { .. } => detach_requested = true,
