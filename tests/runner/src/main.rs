@@ -92,18 +92,22 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     let seeds = draw_seeds(&mut suite, |variable| rotation.failing_seed(part?, variable));
     let soak =
         part.filter(|_| is_whole).map(|part| SoakRun::start(seeds).map(|run| (part, run))).transpose()?;
+    let save = |rotation: &Rotation, part: &str| -> anyhow::Result<()> {
+        let rows = rotation.merge(part, &Table::read(rotation::PATH)?, &suites.part_names())?;
+        Table::write_rows(rotation::PATH, &rows)
+    };
     if let Some((part, run)) = &soak {
         // A part that is killed, for example for lack of memory, must not stay next for ever.
         let mut interrupted = rotation.clone();
         interrupted.record(part, run.clone());
-        Table::write_rows(rotation::PATH, &interrupted.rows())?;
+        save(&interrupted, part)?;
     }
     let start = Instant::now();
     let results = execute(&suites, suite, &tests, jobs);
     println!("\n{}", report::stage("tests", start.elapsed()));
     if let Some((part, run)) = soak {
         println!("{}", rotation.record(part, run.finish(start.elapsed(), results.as_deref())));
-        Table::write_rows(rotation::PATH, &rotation.rows())?;
+        save(&rotation, part)?;
     }
     let results = results?;
 

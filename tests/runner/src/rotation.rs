@@ -129,7 +129,19 @@ impl Rotation {
         Ok(Rotation(runs))
     }
 
-    pub(crate) fn rows(&self) -> Vec<Vec<String>> {
+    /// Returns the rows of `table`, with that of `part` from this rotation. Another part may have changed its own row meanwhile.
+    pub(crate) fn merge(
+        &self,
+        part: &str,
+        table: &Table,
+        parts: &[&str],
+    ) -> anyhow::Result<Vec<Vec<String>>> {
+        let mut merged = Rotation::from_table(table, parts)?;
+        merged.0.extend(self.0.get(part).map(|run| (part.to_owned(), run.clone())));
+        Ok(merged.rows())
+    }
+
+    fn rows(&self) -> Vec<Vec<String>> {
         let row = |(part, run): (&String, &SoakRun)| {
             [part, &run.started, &run.commit, &run.minutes, run.verdict.name(), &run.seeds, &run.note]
                 .map(str::to_owned)
@@ -217,6 +229,15 @@ mod tests {
             .unwrap()
             .finish(Duration::ZERO, Err(&anyhow::anyhow!("no\tGo\n")));
         assert_eq!((run.verdict, run.note.as_str()), (Verdict::Failed, "no Go"));
+    }
+
+    #[test]
+    fn a_part_keeps_the_result_of_another_that_ended_meanwhile() {
+        let mut rotation = Rotation::from_table(&Table::parse(TABLE), &PARTS).unwrap();
+        rotation.record("c", run_with(Outcome::Passed));
+        let rows =
+            rotation.merge("c", &Table::parse(&TABLE.replace("incomplete", "passed")), &PARTS).unwrap();
+        assert_eq!(rows.iter().map(|row| row[4].as_str()).collect::<Vec<_>>(), ["passed"; 3]);
     }
 
     #[test]
