@@ -49,9 +49,9 @@ impl BootedServers {
     pub(super) fn save(&self, work: &Path, names: &[String]) {
         for name in names {
             let mut monitor = UnixStream::connect(work.join(name).join("monitor")).expect("QEMU's monitor");
+            // The server is paused first, because QEMU 7.2 can miss an emulated CPU's writes to memory that it has already saved.
             // The monitor reads the next command only when the migration has ended, and closes when QEMU exits.
-            let commands =
-                "migrate_set_parameter max-bandwidth 10G\nmigrate \"exec:cat >memory\"\ninfo migrate\nquit\n";
+            let commands = "stop\nmigrate_set_parameter max-bandwidth 10G\nmigrate \"exec:cat >memory\"\ninfo migrate\nquit\n";
             monitor.write_all(commands.as_bytes()).expect("the commands are sent");
             let mut replies = Vec::new();
             _ = monitor.read_to_end(&mut replies);

@@ -93,12 +93,15 @@ impl StockServers {
             command.args(devices.iter().flat_map(|device| ["-device", device]));
             self.spawn(&server_name(server), command);
         }
-        for console in SERVERS.map(|server| self.path(&server_name(server)).join("console")) {
-            until("cloud-init to finish", TIMEOUT, || {
-                String::from_utf8_lossy(&fs::read(&console).unwrap_or_default()).contains(" finished at ")
-            })
-            .await;
+        for server in SERVERS {
+            until("cloud-init to finish", TIMEOUT, || self.console(server).contains(" finished at ")).await;
         }
+    }
+
+    /// Returns what a server has written to its serial console.
+    fn console(&self, server: usize) -> String {
+        let output = fs::read(self.path(&server_name(server)).join("console")).unwrap_or_default();
+        String::from_utf8_lossy(&output).into_owned()
     }
 
     /// Resumes both servers from their shared state, after booting and saving them if no earlier test has.
@@ -122,7 +125,12 @@ impl StockServers {
             self.spawn(&server_name(server), command);
         }
         for server in SERVERS {
-            until("a resumed server to answer", TIMEOUT, || run(&mut self.ssh(server, "true")).is_ok()).await;
+            until("a resumed server to answer", TIMEOUT, || {
+                let console = self.console(server);
+                assert!(!console.contains("Kernel panic"), "server-{server} has crashed: {console}");
+                run(&mut self.ssh(server, "true")).is_ok()
+            })
+            .await;
             // The clock has stood still since the save, so the controller's certificates would not be valid yet. The time is sent
             // only when the server asks for it, because a login takes seconds.
             self.set_clock(server);
@@ -147,6 +155,8 @@ impl StockServers {
             format!("{{version: 2, ethernets: {{enp0s2: {{addresses: [{NETWORK}.{server}/24]}}}}}}");
         let seed = [("user-data", user_data.as_str()), ("network-config", &network)];
         let mut command = emulator(&self.path(&name), image, &name, &seed);
+        // A server that was paused for its save would otherwise stay paused when it is resumed.
+        command.args(["-global", "migration.store-global-state=off"]);
         command.args(["-m", "3072", "-monitor", "unix:monitor,server=on,wait=off", "-nic"]).arg(format!(
             "tap,ifname={name},script=no,downscript=no,model=virtio-net-pci,mac=52:54:00:00:00:0{server}"
         ));
