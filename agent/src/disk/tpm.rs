@@ -156,11 +156,16 @@ impl Tpms<'_> {
         Ok(Some(state))
     }
 
-    /// Rolls the TPM back to a snapshot. It stays as it is if the snapshot has no intact state.
+    /// Rolls the TPM back to a snapshot. It stays as it is if the snapshot has no intact state, because the current one is the most
+    /// likely to unlock the disk.
     pub(crate) fn roll_back(self, volume: Uuid, snapshot: Uuid, guests: &[Uuid]) -> Result<(), DiskError> {
         // Without the locks, a save that is under way could undo the rollback.
         let _working = self.lock_all(guests)?;
-        self.in_snapshot(volume, snapshot)?.map_or(Ok(()), |state| self.replace(volume, state))
+        let Some(state) = self.in_snapshot(volume, snapshot)? else {
+            tracing::warn!(%volume, %snapshot, "the snapshot has no intact TPM state; the volume keeps its current TPM");
+            return Ok(());
+        };
+        self.replace(volume, state)
     }
 
     /// Returns the state that was saved for a snapshot, if there is an intact one.

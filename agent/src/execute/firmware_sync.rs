@@ -67,12 +67,15 @@ impl FirmwareSync {
             ledger.instances.get(guest).is_some_and(|record| record.instance.is_windows())
                 && guests.get(guest).is_some_and(|volume| tpm::owns(&ledger, *guest, *volume))
         };
-        self.saved.retain(|guest, _| guests.contains_key(guest) && is_owned(guest));
-        self.saved_tpms.retain(|guest, _| has_tpm(guest));
+        let with_variables: BTreeSet<Uuid> = guests.keys().copied().filter(is_owned).collect();
+        let with_tpm: BTreeSet<Uuid> = guests.keys().copied().filter(has_tpm).collect();
+        self.saved.retain(|guest, _| with_variables.contains(guest));
+        self.saved_tpms.retain(|guest, _| with_tpm.contains(guest));
         self.failing.retain(|guest| guests.contains_key(guest));
         for (guest, volume) in &guests {
-            let tpm = if has_tpm(guest) { self.save_tpm(*guest) } else { Ok(()) };
-            let variables = if is_owned(guest) { self.save_variables(*guest, *volume) } else { Ok(()) };
+            let tpm = if with_tpm.contains(guest) { self.save_tpm(*guest) } else { Ok(()) };
+            let variables =
+                if with_variables.contains(guest) { self.save_variables(*guest, *volume) } else { Ok(()) };
             match tpm.and(variables) {
                 Ok(()) => _ = self.failing.remove(guest),
                 Err(error) if self.failing.insert(*guest) => {

@@ -102,7 +102,8 @@ fn has_tpm(ledger: &LedgerSnapshot, volume: Uuid) -> bool {
     ledger.volumes.get(&volume).is_some_and(|record| record.volume.tpm.exists)
 }
 
-/// Returns whether no other host can have the volume, and with it a newer state.
+/// Returns whether no other host can have the volume, and with it a newer state. The guest need not exist any more, unlike for its
+/// UEFI variables, because the last changes are saved while it is being deleted.
 pub(super) fn owns(ledger: &LedgerSnapshot, guest: Uuid, volume: Uuid) -> bool {
     let record = ledger.volumes.get(&volume);
     record.is_some_and(|record| record.listed && record.volume.presence == Presence::Present)

@@ -18,7 +18,7 @@ const SECURITY_FEATURES: [&str; 3] = ["secure-boot", "enrolled-keys", "requires-
 
 /// The gzip-compressed variable store of a new guest with Secure Boot, from `scripts/secure-boot-template`.
 pub const SECURE_BOOT_TEMPLATE: &[u8] = include_bytes!("firmware/secure-boot-variables.fd.gz");
-/// Its uncompressed size, which only OVMF's 4 MB build accepts.
+/// The uncompressed size of that template. Only OVMF's 4 MB build accepts a store of this size.
 const SECURE_BOOT_TEMPLATE_BYTES: u64 = 540_672;
 
 /// Returns the firmware for this host's UEFI guests.

@@ -142,6 +142,26 @@ async fn rollback_is_not_undone_by_an_unsaved_change() {
 }
 
 #[tokio::test]
+async fn rollback_to_a_snapshot_with_a_damaged_state_keeps_the_current_tpm() {
+    let host = TestHost::new();
+    let windows = WindowsHost::new(&host);
+    windows.seal();
+    windows.snapshot();
+    let now = windows.seal();
+    for file in std::fs::read_dir(windows.saved_copy().parent().unwrap()).unwrap() {
+        let path = file.unwrap().path();
+        if path != windows.saved_copy() {
+            std::fs::write(path, "damaged").unwrap();
+        }
+    }
+    windows.run(&Action::RestoreVolume {
+        volume: VOLUME,
+        restore: Restore { id: Uuid::max(), snapshot: SNAPSHOT },
+    });
+    assert!(windows.restart().unwrap() == now);
+}
+
+#[tokio::test]
 async fn each_boot_volume_keeps_its_own_tpm() {
     for starts_new in [false, true] {
         let host = TestHost::new();
