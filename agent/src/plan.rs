@@ -27,11 +27,10 @@
 //! and seed of a running guest never change; a volume file is never deleted while a domain may use it, and never recreated, whether
 //! it exists or was lost; nothing is concluded while the hypervisor is unavailable.
 
-use crate::desired::{Blob, CopySource, Digest, Nic, Object, Restore, Seed, VolumePool};
-use crate::disk::source::{DiskSource, RbdAccess};
+use crate::desired::{Blob, CopySource, Digest, Object, Restore, Seed, VolumePool};
 use crate::ledger::power::PowerRecord;
 use crate::ledger::{InstanceRecord, LedgerSnapshot};
-use crate::vm::{Firmware, Guest, GuestDisk, GuestNic};
+use crate::vm::{Guest, GuestDisk, GuestNic};
 use crate::world::{HostContext, ObservedHost};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -40,6 +39,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 mod cd;
+mod guest;
 mod hot_plug;
 mod instance;
 pub mod power;
@@ -47,6 +47,8 @@ mod snapshot;
 #[cfg(test)]
 pub(crate) mod tests;
 mod volume;
+
+pub use guest::guest;
 
 /// Everything a plan depends on.
 #[derive(Debug, Clone, Copy)]
@@ -433,59 +435,4 @@ pub fn plan(input: PlanInput<'_>) -> BTreeMap<Object, ObjectPlan> {
         (object, if input.ledger.is_held(object) { ObjectPlan::idle(Progress::Unknown) } else { plan })
     };
     volumes.chain(instances).map(unless_held).collect()
-}
-
-/// Builds the hypervisor's description of a guest. Returns `None` for an instance without hardware, which is being removed.
-pub fn guest(
-    host: &HostContext,
-    ledger: &LedgerSnapshot,
-    record: &InstanceRecord,
-    in_ceph: &BTreeMap<Uuid, RbdAccess>,
-) -> Option<Guest> {
-    let (instance, data) = (&record.instance, &host.data);
-    let hardware = instance.hardware.as_ref()?;
-    let disks = hardware.disks.iter().map(|disk| {
-        let volume = ledger.volumes.get(&disk.volume).map(|record| &record.volume);
-        GuestDisk {
-            volume: disk.volume,
-            source: in_ceph
-                .get(&disk.volume)
-                .cloned()
-                .map_or_else(|| DiskSource::File(data.volume_file(disk.volume)), DiskSource::Rbd),
-            slot: disk.slot,
-            serial: disk.serial.clone(),
-            encrypted: volume.is_some_and(|volume| volume.encrypted),
-            limits: volume.map(|volume| volume.limits).unwrap_or_default(),
-        }
-    });
-    let nics = hardware.nics.iter().filter(|nic| nic.network.is_some());
-    Some(Guest {
-        uuid: instance.uid,
-        machine: hardware.machine.clone(),
-        cpu_model: hardware.cpu_model.clone(),
-        cpu_features: hardware.cpu_features.clone(),
-        firmware: if hardware.uefi { Firmware::Uefi } else { Firmware::Bios },
-        vcpus: hardware.vcpus,
-        memory_mib: hardware.memory_mib,
-        disks: disks.collect(),
-        nics: nics.map(|nic| guest_nic(nic, hardware.emulated_devices)).collect(),
-        gpus: Vec::new(),
-        cd_drives: hardware.cd_drives.iter().map(|cd| Some(host.images.file(cd.as_ref()?))).collect(),
-        emulated_devices: hardware.emulated_devices,
-        // A rescue system need not be signed, and reads the usual seed.
-        windows: hardware.windows && instance.rescue.is_none(),
-        is_rescue: instance.rescue.is_some(),
-        seed: data.seed_file(instance.uid),
-        run_dir: data.run_dir(instance.uid),
-    })
-}
-
-fn guest_nic(nic: &Nic, is_emulated: bool) -> GuestNic {
-    GuestNic {
-        tap: rempart_net::tap(nic.uid),
-        mac: nic.mac.clone(),
-        mtu: nic.mtu,
-        slot: nic.slot,
-        is_emulated,
-    }
 }

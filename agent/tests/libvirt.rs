@@ -87,6 +87,8 @@ impl Fixture {
             gpus: Vec::new(),
             cd_drives: Vec::new(),
             emulated_devices: false,
+            is_tuned: true,
+            watchdog: true,
             windows: false,
             is_rescue: false,
             seed: files.join("seed.img"),

@@ -191,9 +191,9 @@ pub struct HostReport {
     /// Files in the agent's directories, and domains, that are not in the host's desired state. They are left untouched.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub leftovers: Vec<Leftover>,
-    /// The hardware profiles of leftover instances by UID, except for the default one.
-    #[serde(skip_serializing_if = "crate::StringMap::is_empty", default)]
-    pub leftover_profiles: crate::StringMap,
+    /// The hardware of leftover instances by UID, unless it is that of release 0.4.0.
+    #[serde(skip_serializing_if = "std::collections::BTreeMap::is_empty", default)]
+    pub leftover_hardware: std::collections::BTreeMap<String, crate::hardware::LeftoverHardware>,
     /// Usage of the volume file system; absent if the agent does not report it.
     pub disk: Option<DiskUsage>,
     /// The host's setup for tenant networks; absent if it carries none.

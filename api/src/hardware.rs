@@ -1,4 +1,4 @@
-//! Hardware profiles, which choose the virtual devices of an instance. They need cluster version 6.
+//! Hardware profiles and the watchdog, which choose the virtual devices of an instance. They need cluster version 6.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,6 +10,15 @@ pub const PROFILE: &str = "rempart.compute/hardware-profile";
 
 /// Annotation of an image: the [`HardwareProfile`] that its instances get by default.
 pub const IMAGE_PROFILE: &str = "rempart.image.hardware-profile";
+
+/// Extension of an instance: `on` gives it a watchdog that resets the guest, and `off` does not. A running guest gets a change at its
+/// next start.
+pub const WATCHDOG: &str = "rempart.compute/watchdog";
+
+/// Returns whether an instance with these extensions has a watchdog.
+pub fn has_watchdog(extensions: &StringMap) -> bool {
+    extensions.get(WATCHDOG).is_some_and(|value| value == "on")
+}
 
 /// A set of virtual devices.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,13 +34,16 @@ pub enum HardwareProfile {
     Windows,
     /// Like `Windows`, for a system that has the virtio drivers.
     WindowsVirtio,
+    /// Like `Virtio`, with a config drive for Ignition, which configures Fedora CoreOS and Flatcar.
+    Ignition,
 }
 
 impl HardwareProfile {
     /// All profiles.
-    pub const ALL: &[HardwareProfile] = &[Self::Virtio, Self::Compatible, Self::Windows, Self::WindowsVirtio];
+    pub const ALL: &[HardwareProfile] =
+        &[Self::Virtio, Self::Compatible, Self::Windows, Self::WindowsVirtio, Self::Ignition];
 
-    /// Returns the profile with these properties.
+    /// Returns the profile with these properties, among those other than [`Self::Ignition`].
     pub const fn new(is_windows: bool, has_emulated_devices: bool) -> HardwareProfile {
         match (is_windows, has_emulated_devices) {
             (false, false) => Self::Virtio,
@@ -48,6 +60,7 @@ impl HardwareProfile {
             Self::Compatible => "compatible",
             Self::Windows => "windows",
             Self::WindowsVirtio => "windows-virtio",
+            Self::Ignition => "ignition",
         }
     }
 
@@ -70,6 +83,18 @@ impl HardwareProfile {
     pub fn is_windows(self) -> bool {
         matches!(self, Self::Windows | Self::WindowsVirtio)
     }
+}
+
+/// The virtual hardware of an instance that a host has left over, beyond that in its last desired state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LeftoverHardware {
+    /// Hardware profile.
+    #[schemars(with = "String")]
+    pub profile: HardwareProfile,
+    /// Hardware revision.
+    pub revision: u8,
+    /// Whether it has a watchdog.
+    pub watchdog: bool,
 }
 
 /// The response to `GET /providers/rempart.console/v1/{path of the instance}/guest/password`.

@@ -9,6 +9,9 @@ pub const ANNOTATION: &str = "rempart.login-name";
 const NAMESAKES: [&str; 9] =
     ["almalinux", "alpine", "arch", "debian", "fedora", "freebsd", "opensuse", "rocky", "ubuntu"];
 
+/// The default user of the systems that Ignition configures.
+pub const IGNITION_USER: &str = "core";
+
 /// Returns whether `text` has 1 to 32 letters, digits, `_`, `.` and `-`, and starts with neither `.` nor `-`.
 pub fn is_valid(text: &str) -> bool {
     let is_allowed = |one: char| one.is_ascii_alphanumeric() || "_.-".contains(one);

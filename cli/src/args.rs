@@ -171,7 +171,7 @@ The default is normal if all volumes of the instance are in Ceph; otherwise it w
 operator's recovery. With off, a recovery leaves it stopped. An instance with a local volume is never
 restarted automatically, whatever its priority.")]
     SetFailover(failover::SetFailover),
-    /// Switch an instance between virtio and compatible devices
+    /// Change the hardware profile or the watchdog of an instance
     SetHardware(hardware::SetHardware),
     /// Show the initial password of a Windows instance
     Password(password::Password),

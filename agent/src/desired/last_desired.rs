@@ -115,6 +115,9 @@ fn hardware(hardware: &Hardware) -> wire::Hardware {
         cd_drives: Vec::new(),
         emulated_devices: hardware.emulated_devices,
         windows: hardware.windows,
+        ignition: hardware.ignition,
+        revision: hardware.revision,
+        watchdog: hardware.watchdog,
         gpus: hardware.gpus.clone().map(|gpus| wire::GuestGpus { model: gpus.model, count: gpus.count }),
     }
 }

@@ -4,7 +4,7 @@ use rempart_net::Mac;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Data for cloud-init or cloudbase-init. This is tenant data, so `Debug` shows sizes only.
+/// Data for cloud-init, cloudbase-init or Ignition. This is tenant data, so `Debug` shows sizes only.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seed {
     /// cloud-init runs its once-per-instance modules again when it changes.
@@ -21,6 +21,9 @@ pub struct Seed {
     /// The initial password of a Windows guest. A seed that has one is written as a config drive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin_password: Option<String>,
+    /// Whether it is for Ignition. Such a seed is written as a config drive too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignition: bool,
 }
 
 /// Guest-side configuration of a network interface.

@@ -308,7 +308,8 @@ fn instance(message: wire::Instance) -> Result<Instance, String> {
     let (hardware, seed) = match presence {
         Presence::Present => {
             let hardware = message.hardware.ok_or("the instance has no hardware").map(hardware)??;
-            (Some(hardware), seed(message.seed.unwrap_or_default())?)
+            let seed = Seed { ignition: hardware.ignition, ..seed(message.seed.unwrap_or_default())? };
+            (Some(hardware), seed)
         }
         // An instance that cannot be created can still be removed: removal needs none of its spec.
         Presence::Absent => (message.hardware.and_then(|one| hardware(one).ok()), Seed::default()),
@@ -376,6 +377,9 @@ fn hardware(message: wire::Hardware) -> Result<Hardware, String> {
         cd_drives: cd_drives(message.cd_drives)?,
         emulated_devices: message.emulated_devices,
         windows: message.windows,
+        ignition: message.ignition,
+        revision: message.revision,
+        watchdog: message.watchdog,
     };
     let mut slots: Vec<u32> = hardware.disks.iter().map(|disk| disk.slot).collect();
     slots.extend(hardware.nics.iter().map(|nic| nic.slot));
@@ -437,6 +441,7 @@ fn seed(message: wire::Seed) -> Result<Seed, String> {
         ssh_keys: message.ssh_keys,
         user_data: message.user_data,
         admin_password: message.admin_password,
+        ignition: false,
         nics: message.nics.into_iter().map(seed_nic).collect::<Result<_, _>>()?,
     })
 }

@@ -1,5 +1,5 @@
-//! The NoCloud seed: a small FAT image labelled `cidata` from which cloud-init configures a guest. Windows gets a config drive
-//! instead (`config_drive`).
+//! The NoCloud seed: a small FAT image labelled `cidata` from which cloud-init configures a guest. Windows and Ignition get a
+//! config drive instead (`config_drive`).
 //!
 //! Tenant input either goes through a typed serialiser or is the whole content of its own file, so no string can inject another key.
 //! cloud-init reads our JSON with a YAML parser, so it is written in the subset of JSON that both parse alike ([`YamlSafe`]). The
@@ -33,7 +33,7 @@ const FILE_SYSTEM_BYTES: usize = 2 << 20;
 const SECTOR_BYTES: usize = 512;
 const TRAILER_BYTES: usize = SECTOR_BYTES;
 const TRAILER_PREFIX: &str = "rempart-seed-1 ";
-/// In lower case: cloud-init takes either, Ignition (Fedora CoreOS, Flatcar) only this.
+/// In lower case: cloud-init takes either, but other readers only this.
 const VOLUME_LABEL: [u8; 11] = *b"cidata     ";
 /// The same for all, so that equal seeds are equal bytes.
 const VOLUME_ID: u32 = 0x5245_4d50;
@@ -123,6 +123,9 @@ pub fn fingerprint(seed: &Seed) -> String {
         hasher.update(mac.0);
         hasher.update([u8::from(*ipv4), u8::from(*ipv6)]);
     }
+    if seed.ignition {
+        hasher.update("ignition");
+    }
     format!("{:x}", hasher.finalize())
 }
 
@@ -148,8 +151,11 @@ pub fn has_other_instance_id(path: &Path, seed: &Seed) -> bool {
 
 /// Builds the seed image.
 fn image(seed: &Seed) -> Result<Vec<u8>, DiskError> {
-    let mut bytes =
-        if seed.admin_password.is_some() { config_drive::image(seed)? } else { no_cloud_image(seed)? };
+    let mut bytes = if seed.admin_password.is_some() || seed.ignition {
+        config_drive::image(seed)?
+    } else {
+        no_cloud_image(seed)?
+    };
     if bytes.len() > FILE_SYSTEM_BYTES {
         return Err(DiskError::SeedTooLarge(format!("it has {} bytes", bytes.len())));
     }

@@ -60,7 +60,8 @@ impl HotPlug {
         let mut missing_slots = disks.clone().map(|disk| disk.slot).chain(nics.map(|nic| nic.slot));
         let awaits_restart = !missing_slots.all(has_port)
             || cd::awaits_restart(&guest, attached)
-            || guest.emulated_devices != attached.emulated_devices;
+            || guest.emulated_devices != attached.emulated_devices
+            || guest.watchdog != attached.watchdog;
 
         let mut steps = nic_steps(record, attached, is_free);
         let mut is_pending = !steps.is_empty();
@@ -110,9 +111,10 @@ fn nic_steps(
 ) -> Vec<Action> {
     let instance = record.instance.uid;
     let mut steps = Vec::new();
-    for desired in record.instance.hardware.iter().flat_map(|hardware| &hardware.nics) {
+    let Some(hardware) = &record.instance.hardware else { return steps };
+    for desired in &hardware.nics {
         let Some(network) = desired.network else { continue };
-        let nic = super::guest_nic(desired, attached.emulated_devices);
+        let nic = super::guest::guest_nic(desired, hardware, attached.emulated_devices);
         if attached.links_down.contains(&nic.tap) {
             steps.push(Action::AttachNic { network, nic: desired.uid });
             steps.push(Action::EnableLink(instance, nic.tap));

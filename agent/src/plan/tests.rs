@@ -62,6 +62,9 @@ pub(crate) fn instance() -> Instance {
             gpus: None,
             cd_drives: Vec::new(),
             emulated_devices: false,
+            ignition: false,
+            revision: 0,
+            watchdog: false,
             windows: false,
             machine: "pc-q35-7.2".into(),
             cpu_model: "Nehalem".into(),
@@ -213,7 +216,8 @@ impl Fixture {
     /// Desires another NIC.
     fn add_nic(&mut self, slot: u32) {
         let (uid, network) = (Uuid::from_u128(0x100 + u128::from(slot)), Some(Uuid::from_u128(0x99)));
-        let nic = Nic { uid, mac: format!("02:00:00:00:00:{slot:02x}"), slot, network, mtu: 1450 };
+        let nic =
+            crate::desired::Nic { uid, mac: format!("02:00:00:00:00:{slot:02x}"), slot, network, mtu: 1450 };
         self.want_hardware(|hardware| hardware.nics.push(nic));
     }
 

@@ -11,11 +11,11 @@
 use super::{Acceleration, Firmware, Guest, GuestNic};
 use crate::disk::uefi_variables;
 use devices::{
-    Audio, Balloon, Channel, ChannelTarget, Controller, Devices, Graphics, Input, Interface, InterfaceModel,
-    Listen, Log, MacAddress, Mtu, NamedElement, PortTarget, Rng, RngBackend, Serial, SerialTarget,
-    SocketSource, TapTarget, Video, VideoModel,
+    Audio, Balloon, Channel, ChannelTarget, Controller, Devices, Graphics, Input, Interface, InterfaceDriver,
+    InterfaceModel, Listen, Log, MacAddress, Mtu, NamedElement, PortTarget, Rng, RngBackend, Serial,
+    SerialTarget, SocketSource, TapTarget, Video, VideoModel, Watchdog,
 };
-use disks::{Boot, seed, volume};
+use disks::{Boot, IO_THREAD, seed, volume};
 use domain::{
     Clock, Cpu, CpuFeature, CpuModel, Domain, Empty, Enabled, Features, Loader, Mebibytes, Metadata, Nvram,
     Origin, Os, OsType, PowerManagement, State, Timer, Topology, Vcpu,
@@ -58,6 +58,8 @@ const UNIX_PATH_MAX_BYTES: usize = 107;
 const DISK_SERIAL_MAX_BYTES: usize = 20;
 /// The serial a guest sees on its seed; no volume's serial (derived from a UUID) is equal.
 const SEED_SERIAL: &str = "rempart-seed";
+/// The watchdog device. That of the q35 chipset never fires under Debian 12's libvirt.
+const WATCHDOG_MODEL: &str = "i6300esb";
 
 /// Facts about a host that its guests' definitions depend on.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -153,6 +155,7 @@ pub fn write(guest: &Guest, facts: &DefinitionFacts) -> Result<String, Definitio
         memory: memory(),
         current_memory: memory(),
         vcpu: Vcpu { placement: "static", count: guest.vcpus },
+        io_threads: guest.is_tuned.then_some(IO_THREAD),
         os: os(guest, loader)?,
         features: Features {
             acpi: Empty {},
@@ -252,7 +255,8 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
         if !taken.insert(disk.slot) {
             return Err(DefinitionError::SlotTaken(disk.slot));
         }
-        let element = volume(disk, (position == 0 && !guest.is_rescue).then_some(Boot { order: 1 }))?;
+        let boot = (position == 0 && !guest.is_rescue).then_some(Boot { order: 1 });
+        let element = volume(disk, boot, guest.is_tuned)?;
         disks.push(if position == 0 && guest.emulated_devices {
             element.on_sata(disk.slot)
         } else {
@@ -304,12 +308,21 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
             model: VideoModel { kind: "vga", video_memory_kib: 16 * 1024, heads: 1, primary: "yes" },
             address: pci::video_address(),
         },
+        watchdog: guest.watchdog.then(|| Watchdog {
+            model: WATCHDOG_MODEL,
+            action: "reset",
+            address: pci::watchdog_address(),
+        }),
         rng: Rng {
             model: "virtio",
             backend: RngBackend { model: "random", path: "/dev/urandom" },
             address: RootPort::RNG.address_behind(),
         },
-        memballoon: Balloon { model: "virtio", address: RootPort::BALLOON.address_behind() },
+        memballoon: Balloon {
+            model: "virtio",
+            free_page_reporting: guest.is_tuned.then_some("on"),
+            address: RootPort::BALLOON.address_behind(),
+        },
     })
 }
 
@@ -344,6 +357,7 @@ fn interface(nic: &GuestNic) -> Result<Interface<'_>, DefinitionError> {
         mac: MacAddress { address: writable("MAC address", &nic.mac)? },
         target: TapTarget { name: writable("tap", &nic.tap)? },
         model: InterfaceModel { kind: if nic.is_emulated { "e1000e" } else { "virtio" } },
+        driver: (nic.queues > 1).then_some(InterfaceDriver { queues: nic.queues }),
         // No guest boots from the network, and a ROM that differs in size between two hosts would prevent a migration.
         rom: nic.is_emulated.then_some(Enabled { enabled: "no" }),
         mtu: (nic.mtu > 0).then_some(Mtu { size: nic.mtu }),

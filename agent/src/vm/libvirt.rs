@@ -304,7 +304,7 @@ impl Hypervisor for Libvirt {
             uuid,
             Err(CallFailure::refused("the domain is not defined")),
             move |domain| {
-                let xml = definition::write_disk(&disk)?;
+                let xml = definition::write_disk(&disk, &domain.get_xml_desc(0)?)?;
                 // Live only: the persistent definition is rewritten before the next start.
                 match domain.attach_device_flags(&xml, sys::VIR_DOMAIN_AFFECT_LIVE) {
                     Ok(_) => Ok(()),

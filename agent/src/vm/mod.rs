@@ -248,6 +248,10 @@ pub struct Guest {
     pub emulated_devices: bool,
     /// Whether the guest has a TPM, Hyper-V enlightenments, its seed in a CD drive too and, with UEFI, Secure Boot.
     pub windows: bool,
+    /// Whether its virtio disks have an I/O thread, and its balloon reports free pages to the host.
+    pub is_tuned: bool,
+    /// Whether it has a watchdog that resets it.
+    pub watchdog: bool,
     /// Whether the guest boots only from its CD, with temporary UEFI variables.
     pub is_rescue: bool,
     /// The seed, read-only.
@@ -312,6 +316,8 @@ pub struct GuestNic {
     pub slot: u32,
     /// Whether it is an e1000e instead of a virtio device.
     pub is_emulated: bool,
+    /// Number of queue pairs, at least 1.
+    pub queues: u32,
 }
 
 /// A PCI device of the host, bound to VFIO.

@@ -27,9 +27,16 @@ pub struct Launch {
     pub sku: Option<String>,
     /// Zone; defaults to that of existing volumes, or else the region's first.
     pub zone: Option<String>,
-    /// `virtio`, `compatible`, `windows` or `windows-virtio`; defaults to that of the source.
+    /// `virtio`, `compatible`, `windows`, `windows-virtio` or `ignition`.
+    ///
+    /// The default is that of the source, or else `ignition` if the user data is an Ignition configuration.
     #[schemars(with = "Option<String>")]
     pub hardware_profile: Option<HardwareProfile>,
+    /// Adds a watchdog.
+    ///
+    /// Once the guest has armed it, it resets the guest when that hangs.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub watchdog: bool,
     /// Gives a copy an empty TPM.
     ///
     /// By default, the copy of a snapshot or backup has the original's TPM, with its secrets.

@@ -1,9 +1,9 @@
-//! `set-hardware`: changes the hardware profile of an instance.
+//! `set-hardware`: changes the hardware profile or the watchdog of an instance.
 
 use rempart_api::Kind;
 use rempart_api::action::InstanceAction;
 use rempart_api::compute::PowerState;
-use rempart_api::hardware::{HardwareProfile, PROFILE};
+use rempart_api::hardware::{HardwareProfile, PROFILE, WATCHDOG};
 use serde_json::{Value, json};
 
 use crate::args::WaitOptions;
@@ -16,8 +16,10 @@ use crate::plumbing::{argument, workflow};
 
 /// Arguments of `set-hardware`.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Example: rempart set-hardware app-1 --profile virtio --restart
+#[command(group = clap::ArgGroup::new("change").required(true).multiple(true), after_help = "\
+Examples:
+  rempart set-hardware app-1 --profile virtio --restart
+  rempart set-hardware app-1 --watchdog on
 
 Install the drivers for the new devices first. If the guest does not boot, switch back. A running guest gets
 the devices at its next start. A Windows instance switches between windows and windows-virtio.")]
@@ -26,8 +28,11 @@ pub(crate) struct SetHardware {
     #[arg(value_parser = argument::target)]
     name: String,
     /// Hardware profile; compatible and windows have a SATA boot disk and e1000e NICs
-    #[arg(long, value_parser = argument::hardware_profile())]
-    profile: HardwareProfile,
+    #[arg(long, group = "change", value_parser = argument::hardware_profile())]
+    profile: Option<HardwareProfile>,
+    /// Add or remove the watchdog, which resets a guest that hangs
+    #[arg(long, group = "change", value_name = "STATE", value_parser = ["on", "off"])]
+    watchdog: Option<String>,
     /// Restart the instance now, or start it if it is off
     #[arg(long)]
     restart: bool,
@@ -36,9 +41,13 @@ pub(crate) struct SetHardware {
 }
 
 pub(crate) async fn set(session: &Session<'_>, args: &SetHardware) -> Result<()> {
-    let (urn, profile) = (session.urn(Kind::Instance, &args.name)?, args.profile.name());
+    let (urn, profile) = (session.urn(Kind::Instance, &args.name)?, args.profile.map(HardwareProfile::name));
     let change = |body: &mut Value| {
-        body["extensions"][PROFILE] = json!(profile);
+        for (key, value) in [(PROFILE, profile), (WATCHDOG, args.watchdog.as_deref())] {
+            if let Some(value) = value {
+                body["extensions"][key] = json!(value);
+            }
+        }
         Ok(())
     };
     modify_if_different(session, &urn, change).await?;
@@ -50,6 +59,10 @@ pub(crate) async fn set(session: &Session<'_>, args: &SetHardware) -> Result<()>
         wait::until(session, &urn, goal, args.wait_options).await?;
     }
     let when = if args.restart { "" } else { " The change takes effect at its next start." };
-    session.screen.note(&format!("{} has the hardware profile {profile}.{when}", full_name(&urn)));
+    let watchdog =
+        args.watchdog.as_ref().map(|state| if state == "on" { "a watchdog" } else { "no watchdog" });
+    let profile = profile.map(|name| format!("the hardware profile {name}"));
+    let hardware: Vec<&str> = profile.as_deref().into_iter().chain(watchdog).collect();
+    session.screen.note(&format!("{} has {}.{when}", full_name(&urn), hardware.join(" and ")));
     workflow::print_instance(session, &urn).await
 }

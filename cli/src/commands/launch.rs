@@ -63,13 +63,16 @@ pub(crate) struct Run {
     /// Virtual devices; compatible needs no virtio drivers (default: as the source proposes, or virtio)
     #[arg(long, value_name = "PROFILE", value_parser = argument::hardware_profile())]
     hardware_profile: Option<HardwareProfile>,
+    /// Add a watchdog, which resets the guest when it hangs; the guest must arm it
+    #[arg(long)]
+    watchdog: bool,
     /// Give a copy of a snapshot or backup an empty TPM; BitLocker then asks for its recovery key
     #[arg(long, conflicts_with_all = ["image", "boot_volume"])]
     new_tpm: bool,
     /// SSH public key to authorise: a file, or the name of a stored key; may be repeated
     #[arg(long = "ssh-key", value_name = "KEY")]
     ssh_keys: Vec<PathBuf>,
-    /// cloud-init user data; - reads standard input
+    /// cloud-init user data, or an Ignition configuration; - reads standard input
     #[arg(long, value_name = "FILE")]
     user_data: Option<PathBuf>,
     /// Data volume to attach: a new one of GB (1 to 1000000), or an existing one if the size is omitted
@@ -175,6 +178,10 @@ pub(crate) async fn run(session: &Session<'_>, run: &Run, files: GuestFiles) -> 
             view.extensions.as_ref().and_then(|all| all.get(CD)).is_some_and(|image| !image.is_empty());
         session.screen.note(&match has_cd {
             true => installation_hint(&run.name),
+            false if view.extensions.as_ref().map(HardwareProfile::of) == Some(HardwareProfile::Ignition) => format!(
+                "The instance is running. Log in with plain ssh as the user core. Its boot messages: rempart logs {}",
+                run.name
+            ),
             false if view.extensions.as_ref().is_some_and(|all| HardwareProfile::of(all).is_windows()) => format!(
                 "The instance is running. Log in on the graphical console: rempart web. Its initial password: rempart password {}",
                 run.name
@@ -200,6 +207,7 @@ async fn request(session: &Session<'_>, run: &Run, instance: &Urn, files: GuestF
     launch.volume_sku = name(Kind::StorageSku, &run.volume_sku)?;
     launch.zone = run.zone.clone();
     launch.hardware_profile = run.hardware_profile;
+    launch.watchdog = run.watchdog;
     launch.new_tpm = run.new_tpm;
     launch.size_gb = run.size_gb;
     launch.data_volumes = run.data_volumes.clone();

@@ -8,6 +8,7 @@ pub(crate) mod explain;
 mod gpus;
 mod hardware;
 pub(crate) mod identity;
+mod ignition;
 mod offline;
 mod power;
 mod profile;
@@ -16,6 +17,7 @@ mod rescue;
 mod rules;
 pub(crate) mod ssh_keys;
 mod update;
+mod watchdog;
 mod workflows;
 
 use rempart_api::Urn;

@@ -115,11 +115,11 @@ async fn serve(
     }
     fleet.inner.fencing.note_heard(host);
     fleet.caught_up().await?;
-    let (before, (leftovers, leftover_profiles), pools) =
+    let (before, (leftovers, leftover_hardware), pools) =
         match fleet.inner.replica.state().get(&Urn::global(Kind::Host, host)).map(|host| &host.detail) {
             Some(Detail::Host(detail)) => (
                 detail.report.virtualization.clone(),
-                (detail.report.leftovers.clone(), detail.report.leftover_profiles.clone()),
+                (detail.report.leftovers.clone(), detail.report.leftover_hardware.clone()),
                 wire::last_known_pools(&detail.report, &hello),
             ),
             _ => {
@@ -132,7 +132,7 @@ async fn serve(
         return Ok("the agent disconnected before the handshake completed");
     }
     // Keep the known orphans until the host reports otherwise, so that orders about them remain.
-    let mut known = HostReport { leftovers, leftover_profiles, pools, ..wire::host_report(&hello, &before)? };
+    let mut known = HostReport { leftovers, leftover_hardware, pools, ..wire::host_report(&hello, &before)? };
     let mut addresses = ReportedAddresses::from_hello(&hello)?;
     let result = match addresses.check(fleet) {
         // Ordered after any proposals of the replaced session.
@@ -365,7 +365,7 @@ async fn record_host(
         report.gpus.clear();
     }
     if state.core().version < ClusterVersion::WITH_HARDWARE_PROFILES {
-        report.leftover_profiles.clear();
+        report.leftover_hardware.clear();
     }
     let host_seen = HostSeen {
         host: hello.host.clone(),
@@ -400,7 +400,7 @@ async fn propose_reports(
         report.unexpected_domains = wire::unexpected(unexpected);
     }
     if let Some(orphans) = observed.orphans.clone() {
-        report.leftover_profiles = wire::orphan_profiles(&orphans);
+        report.leftover_hardware = wire::orphan_hardware(&orphans);
         report.leftovers = wire::orphans(orphans);
     }
     if let Some(disk) = &observed.disk {

@@ -10,14 +10,13 @@ mod instance;
 
 use std::collections::BTreeMap;
 
-use rempart_api::StringMap;
 use rempart_api::fleet::{
     Acceleration, DiskUsage, GuestHardware, HostNetwork, HostReport, HypervisorHealth, LastDesired, LastDisk,
     LastInstance, LastObject, LastVolume, Leftover, LeftoverPart, UnexpectedDomain, Virtualization,
     VolumePool,
 };
 use rempart_api::gpu::InstanceGpus;
-use rempart_api::hardware::HardwareProfile;
+use rempart_api::hardware::{HardwareProfile, LeftoverHardware};
 use rempart_api::storage::{BlobFormat, BlobSpec, BootMode};
 use rempart_api::{Reference, Timestamp};
 use rempart_model::{
@@ -49,7 +48,7 @@ pub(super) fn host_report(hello: &proto::Hello, known: &Virtualization) -> Resul
         hypervisor: health(hypervisor),
         unexpected_domains: Vec::new(),
         leftovers: Vec::new(),
-        leftover_profiles: Default::default(),
+        leftover_hardware: Default::default(),
         disk: hello.disk.as_ref().map(disk_usage),
         network: hello.underlay.as_ref().map(network).transpose()?,
         pools: Vec::new(),
@@ -122,12 +121,17 @@ pub(super) fn unexpected(unexpected: &proto::UnexpectedDomains) -> Vec<Unexpecte
     unexpected.domains.iter().take(100).map(domain).collect()
 }
 
-/// Returns the hardware profiles of the orphans that do not have the default one.
-pub(super) fn orphan_profiles(orphans: &proto::Orphans) -> StringMap {
+/// Returns the hardware of the orphans whose last desired state does not describe all of it.
+pub(super) fn orphan_hardware(orphans: &proto::Orphans) -> BTreeMap<String, LeftoverHardware> {
     let entry = |left: &proto::Orphan| {
         let (uid, hardware) = (Uuid::parse_str(&left.uid).ok()?, left.instance.as_ref()?.hardware.as_ref()?);
-        let profile = HardwareProfile::new(hardware.windows, hardware.emulated_devices);
-        (profile != HardwareProfile::default()).then(|| (uid.to_string(), profile.name().to_owned()))
+        let profile = match hardware.ignition {
+            true => HardwareProfile::Ignition,
+            false => HardwareProfile::new(hardware.windows, hardware.emulated_devices),
+        };
+        let revision = hardware.revision.try_into().ok()?;
+        let own = LeftoverHardware { profile, revision, watchdog: hardware.watchdog };
+        (own != LeftoverHardware::default()).then(|| (uid.to_string(), own))
     };
     orphans.orphans.iter().filter_map(entry).take(100).collect()
 }

@@ -72,9 +72,10 @@ async fn an_uploaded_iso_boots_on_the_screen_and_can_be_ejected() {
     browser.sees("/dev/disk/by-id/ata-").await;
     browser.click("Change hardware").await;
     browser.fill("Hardware", "Virtio").await;
+    browser.fill("Watchdog", "").await;
     fixture.confirm("Save").await;
     browser.sees("/dev/disk/by-id/virtio-").await;
-    browser.sees("Virtio (fastest)").await;
+    browser.sees("Virtio (fastest), with a watchdog").await;
 
     windows_instance_has_a_password_and_a_driver_cd(&fixture).await;
 }

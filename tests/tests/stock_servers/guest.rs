@@ -15,9 +15,19 @@ impl Guest<'_> {
     /// Starts the guest on `server-1` with further `options` of `rempart run`, attaches a volume of `data_sku`, and takes the snapshot
     /// `before`.
     pub(super) async fn start<'a>(servers: &'a StockServers, options: &str, data_sku: &str) -> Guest<'a> {
+        Guest::start_from(servers, "tiny", options, data_sku).await
+    }
+
+    /// Like [`Guest::start`], from another image that is based on `tiny`.
+    pub(super) async fn start_from<'a>(
+        servers: &'a StockServers,
+        image: &str,
+        options: &str,
+        data_sku: &str,
+    ) -> Guest<'a> {
         servers.wait_for("rempart host cordon server-2").await;
         servers.run(
-            &format!("rempart run web --image tiny {options} --ssh-key key.pub --timeout 900; rempart host uncordon server-2"),
+            &format!("rempart run web --image {image} {options} --ssh-key key.pub --timeout 900; rempart host uncordon server-2"),
         );
         servers.wait_for("rempart logs web | grep 'tiny: address' || ! sleep 5").await;
         servers.log_progress("the guest runs");

@@ -35,8 +35,9 @@ async fn guests_work_under_kvm_and_apparmor() {
 #[tokio::test]
 #[ignore = "two emulated servers with a guest, for 15 minutes: make soak PART=stock-debian-13"]
 async fn guest_moves_between_debian_12_and_13() {
+    let image = built_image("ignition").expect("the image");
     let Some(servers) = StockServers::start(["host", "host-13"]).await else { return };
-    releases::check(&servers).await;
+    releases::check(&servers, &image).await;
     assert_no_denials(&servers);
 }
 

@@ -5,6 +5,7 @@ mod backups;
 pub(crate) mod cd;
 mod ceph;
 mod customer_key;
+pub(crate) mod devices;
 mod encryption;
 mod export;
 mod figures;

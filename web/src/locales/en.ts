@@ -172,6 +172,7 @@ export const en = {
     compatible: "Compatible (SATA, e1000e)",
     windows: "Windows (SATA, e1000e)",
     "windows-virtio": "Windows (virtio drivers installed)",
+    ignition: "Ignition (Fedora CoreOS, Flatcar)",
   },
   hardwareHint:
     "Windows needs a Windows profile. Choose Compatible for another system without virtio drivers. Data volumes always use virtio.",

@@ -177,6 +177,7 @@ export const fr: typeof en = {
     compatible: "Compatible (SATA, e1000e)",
     windows: "Windows (SATA, e1000e)",
     "windows-virtio": "Windows (pilotes virtio installés)",
+    ignition: "Ignition (Fedora CoreOS, Flatcar)",
   },
   hardwareHint:
     "Windows nécessite un profil Windows. Choisissez Compatible pour tout autre système sans pilotes virtio. Les volumes de données restent en virtio.",

@@ -1,13 +1,15 @@
-//! The seed of a Windows guest: an OpenStack config drive, which cloudbase-init reads with its default settings.
+//! The seed as an OpenStack config drive. cloudbase-init reads it on Windows, and Ignition and Afterburn in the OpenStack images of
+//! Fedora CoreOS and Flatcar.
 //!
-//! It has no network configuration, because Windows uses DHCP on every interface.
+//! It has no network configuration, because these systems use DHCP on every interface.
 
 use super::{guest, json};
 use crate::desired::Seed;
 use crate::desired::hostname::hostname;
 use crate::disk::{DiskError, scratch};
 use serde::Serialize;
-use std::collections::BTreeMap;
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 use std::{fs, io};
 
@@ -17,6 +19,7 @@ struct MetaData<'a> {
     uuid: &'a str,
     hostname: String,
     public_keys: BTreeMap<usize, &'a String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     admin_pass: Option<&'a str>,
 }
 
@@ -36,11 +39,26 @@ fn build(seed: &Seed) -> io::Result<Vec<u8>> {
         admin_pass: seed.admin_password.as_deref(),
     };
     fs::write(latest.join("meta_data.json"), json(&meta_data)?)?;
-    if !seed.user_data.is_empty() {
+    if seed.ignition {
+        fs::write(latest.join("user_data"), ignition_config(seed)?)?;
+    } else if !seed.user_data.is_empty() {
         fs::write(latest.join("user_data"), guest::user_data(&seed.user_data))?;
     }
     // Windows reads the Joliet names, and Linux the Rock Ridge ones.
     scratch::run(
         Command::new("xorrisofs").args(["-quiet", "-no-pad", "-J", "-r", "-V", "config-2"]).arg(root.path()),
     )
+}
+
+/// Returns the tenant's configuration, or else one that authorises the SSH keys: Flatcar may look for them only in a metadata service.
+fn ignition_config(seed: &Seed) -> io::Result<Vec<u8>> {
+    if !seed.user_data.is_empty() {
+        return Ok(guest::ignition_config(&seed.user_data).into_owned());
+    }
+    // Ignition refuses a list with duplicates.
+    let keys: BTreeSet<&String> = seed.ssh_keys.iter().collect();
+    json(&json!({
+        "ignition": { "version": "3.0.0" },
+        "passwd": { "users": [{ "name": "core", "sshAuthorizedKeys": keys }] }
+    }))
 }

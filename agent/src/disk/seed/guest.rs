@@ -1,4 +1,4 @@
-//! Decodes user data into a form that cloud-init understands on a NoCloud seed, where it decodes less than on other clouds.
+//! Decodes user data into a form that cloud-init or Ignition understands on a seed, where they decode less than on other clouds.
 
 use std::borrow::Cow;
 
@@ -11,8 +11,17 @@ const KNOWN_PREFIXES: [&[u8]; 5] = [b"\x1f\x8b", b"#", b"Content-Type:", b"MIME-
 /// Strips a byte order mark, which hides `#cloud-config` from cloud-init, and decodes base64, which Terraform's `cloudinit_config`
 /// produces. gzip data stays compressed: cloud-init unpacks it.
 pub(super) fn user_data(text: &str) -> Cow<'_, [u8]> {
+    decoded(text, &KNOWN_PREFIXES)
+}
+
+/// Does the same for an Ignition configuration, which is a JSON object.
+pub(super) fn ignition_config(text: &str) -> Cow<'_, [u8]> {
+    decoded(text, &[KNOWN_PREFIXES.as_slice(), &[b"{", b"\xef\xbb\xbf{"]].concat())
+}
+
+fn decoded<'a>(text: &'a str, prefixes: &[&[u8]]) -> Cow<'a, [u8]> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let has_known_prefix = |bytes: &[u8]| KNOWN_PREFIXES.iter().any(|beginning| bytes.starts_with(beginning));
+    let has_known_prefix = |bytes: &[u8]| prefixes.iter().any(|beginning| bytes.starts_with(beginning));
     if text.is_empty() || has_known_prefix(text.as_bytes()) {
         return Cow::Borrowed(text.as_bytes());
     }

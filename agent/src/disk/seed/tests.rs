@@ -64,6 +64,7 @@ fn hostile_string_cannot_inject_keys() {
             user_data: hostile.into(),
             nics: Vec::new(),
             admin_password: None,
+            ignition: false,
         });
     }
 }
@@ -77,6 +78,7 @@ fn largest_seed_fits_with_any_escaping() {
         user_data: "u".repeat(MAX_USER_DATA_BYTES),
         nics: Vec::new(),
         admin_password: None,
+        ignition: false,
     });
 }
 
@@ -147,6 +149,7 @@ fn instance_id_change_is_distinguished_from_other_changes() {
         ssh_keys: Vec::new(),
         nics: Vec::new(),
         admin_password: None,
+        ignition: false,
     };
     assert!(!has_other_instance_id(&path, &seed("a", "")), "there is none yet");
     write(&path, &seed("a-1", "")).unwrap();
@@ -172,10 +175,7 @@ fn config_drive_has_the_password_and_keeps_text_as_text() {
         ..rescue.clone()
     };
     write(&path, &seed).unwrap();
-    let mut extract = std::process::Command::new("osirrox");
-    extract.args(["-indev", "seed.img", "-extract", "/openstack/latest", "latest"]).current_dir(&directory);
-    crate::disk::scratch::run(&mut extract).unwrap();
-    let read = |name| std::fs::read(directory.path().join("latest").join(name)).unwrap();
+    let read = |name| read_config_drive(directory.path(), name);
     assert_eq!(
         serde_json::from_slice::<Value>(&read("meta_data.json")).unwrap(),
         json!({"uuid": "i-1", "hostname": "win", "public_keys": {"0": text}, "admin_pass": "secret"})
@@ -183,4 +183,30 @@ fn config_drive_has_the_password_and_keeps_text_as_text() {
     assert_eq!(read("user_data"), b"#ps1\r\n");
     assert_eq!(read_fingerprint(&path), Some(fingerprint(&seed)));
     assert!(!has_other_instance_id(&path, &rescue) && has_other_instance_id(&path, &Seed::default()));
+}
+
+#[test]
+fn ignition_gets_the_user_data_or_else_the_ssh_keys() {
+    let keys = json!({"ignition": {"version": "3.0.0"}, "passwd": {"users": [{"name": "core", "sshAuthorizedKeys": ["a\"b"]}]}});
+    for (user_data, expected) in [("", keys), ("\u{feff}{}", json!({})), ("e30=", json!({}))] {
+        let directory = tempfile::tempdir().unwrap();
+        let seed = Seed {
+            ssh_keys: vec!["a\"b".into(); 2],
+            user_data: user_data.into(),
+            ignition: true,
+            ..Seed::default()
+        };
+        write(&directory.path().join("seed.img"), &seed).unwrap();
+        let config = read_config_drive(directory.path(), "user_data");
+        assert_eq!(serde_json::from_slice::<Value>(&config).unwrap(), expected);
+        assert_ne!(fingerprint(&seed), fingerprint(&Seed { ignition: false, ..seed }));
+    }
+}
+
+/// Returns a file of the config drive `seed.img` in `directory`.
+fn read_config_drive(directory: &Path, name: &str) -> Vec<u8> {
+    let mut extract = std::process::Command::new("osirrox");
+    extract.args(["-indev", "seed.img", "-extract", &format!("/openstack/latest/{name}"), name]);
+    crate::disk::scratch::run(extract.current_dir(directory)).unwrap();
+    std::fs::read(directory.join(name)).unwrap()
 }

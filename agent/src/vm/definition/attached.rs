@@ -2,7 +2,7 @@
 //!
 //! For a running guest this is the live state: a disk stays listed until the guest completes its hot-unplug.
 
-use super::{SATA_ALIAS_PREFIX, cd_drives, pci};
+use super::{SATA_ALIAS_PREFIX, WATCHDOG_MODEL, cd_drives, pci};
 use crate::desired::VolumeLimits;
 use crate::disk::source::volume_of_rbd_image;
 use crate::layout::volume_of_file;
@@ -27,6 +27,8 @@ pub struct AttachedDevices {
     pub cd_drives: Vec<Option<PathBuf>>,
     /// Whether the boot disk is on SATA and the NICs are e1000e.
     pub emulated_devices: bool,
+    /// Whether it has our watchdog, which cannot be hot-plugged.
+    pub watchdog: bool,
     /// Whether the guest boots a rescue system from its CD.
     pub is_rescue: bool,
     /// Taps of its network interfaces.
@@ -51,6 +53,7 @@ impl AttachedDevices {
             limits: limited.map(|disk| (disk.volume, disk.limits)).collect(),
             cd_drives: guest.cd_drives.clone(),
             emulated_devices: guest.emulated_devices,
+            watchdog: guest.watchdog,
             is_rescue: guest.is_rescue,
             taps: guest.nics.iter().map(|nic| nic.tap.clone()).collect(),
             links_down: BTreeSet::new(),
@@ -129,6 +132,8 @@ impl AttachedDevices {
             limits,
             cd_drives,
             emulated_devices,
+            // From version 9.1 on, libvirt also lists the watchdog of the chipset.
+            watchdog: devices.watchdog.iter().any(|watchdog| watchdog.model == WATCHDOG_MODEL),
             is_rescue,
             taps,
             links_down,
@@ -155,6 +160,14 @@ struct Devices {
     controller: Vec<Controller>,
     #[serde(default)]
     interface: Vec<Interface>,
+    #[serde(default)]
+    watchdog: Vec<Watchdog>,
+}
+
+#[derive(Deserialize)]
+struct Watchdog {
+    #[serde(rename = "@model")]
+    model: String,
 }
 
 #[derive(Deserialize)]

@@ -26,6 +26,8 @@ pub(super) struct Devices<'a> {
     pub(super) video: Video,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) hostdev: Vec<HostDevice>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) watchdog: Option<Watchdog>,
     pub(super) rng: Rng,
     pub(super) memballoon: Balloon,
 }
@@ -69,6 +71,8 @@ pub(super) struct Interface<'a> {
     pub(super) target: TapTarget<'a>,
     pub(super) model: InterfaceModel,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) driver: Option<InterfaceDriver>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) mtu: Option<Mtu>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) link: Option<State>,
@@ -93,6 +97,12 @@ pub(super) struct TapTarget<'a> {
 pub(super) struct InterfaceModel {
     #[serde(rename = "@type")]
     pub(super) kind: &'static str,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct InterfaceDriver {
+    #[serde(rename = "@queues")]
+    pub(super) queues: u32,
 }
 
 #[derive(Debug, Serialize)]
@@ -214,8 +224,19 @@ pub(super) struct RngBackend {
 }
 
 #[derive(Debug, Serialize)]
+pub(super) struct Watchdog {
+    #[serde(rename = "@model")]
+    pub(super) model: &'static str,
+    #[serde(rename = "@action")]
+    pub(super) action: &'static str,
+    pub(super) address: PciAddress,
+}
+
+#[derive(Debug, Serialize)]
 pub(super) struct Balloon {
     #[serde(rename = "@model")]
     pub(super) model: &'static str,
+    #[serde(rename = "@freePageReporting", skip_serializing_if = "Option::is_none")]
+    pub(super) free_page_reporting: Option<&'static str>,
     pub(super) address: PciAddress,
 }

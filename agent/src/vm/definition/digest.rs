@@ -31,6 +31,8 @@ impl Guest {
             cd_drives,
             emulated_devices,
             windows,
+            is_tuned,
+            watchdog,
             is_rescue,
             seed,
             run_dir,
@@ -54,7 +56,7 @@ impl Guest {
             };
             fields.number((*slot).into()).text(serial);
         }
-        for GuestNic { tap, mac, mtu, slot, is_emulated: _ } in nics {
+        for GuestNic { tap, mac, mtu, slot, is_emulated: _, queues: _ } in nics {
             fields.text(tap).text(mac).number((*mtu).into()).number((*slot).into());
         }
         // Guests without flags add nothing, so they keep the digest from before flags existed. The prefix cannot be mistaken for a
@@ -82,6 +84,15 @@ impl Guest {
         }
         if *windows {
             fields.text("Windows");
+        }
+        for nic in nics.iter().filter(|nic| nic.queues > 1) {
+            fields.text("queues").number(nic.slot.into()).number(nic.queues.into());
+        }
+        if *is_tuned {
+            fields.text("tuned");
+        }
+        if *watchdog {
+            fields.text("watchdog");
         }
         if *is_rescue {
             fields.text("rescue");

@@ -17,6 +17,9 @@ use uuid::Uuid;
 /// The id of a SATA disk in libvirt and QEMU is this prefix and its slot, which its address does not reveal.
 pub const SATA_ALIAS_PREFIX: &str = "ua-rempart-disk";
 
+/// The number of a guest's I/O threads, and thus the id of its only one.
+pub(super) const IO_THREAD: u32 = 1;
+
 #[derive(Debug, Serialize)]
 #[serde(rename = "disk")]
 pub(super) struct Disk<'a> {
@@ -44,6 +47,7 @@ impl Disk<'_> {
     pub(super) fn on_sata(self, slot: u32) -> Self {
         Self {
             target: DiskTarget { bus: "sata", ..self.target },
+            driver: DiskDriver { io_thread: None, ..self.driver },
             alias: Some(Alias { name: format!("{SATA_ALIAS_PREFIX}{slot}") }),
             address: DiskAddress::Sata { kind: "drive", port: MAX_CD_DRIVES + 1 },
             ..self
@@ -90,6 +94,8 @@ struct DiskDriver {
     discard: Option<&'static str>,
     #[serde(rename = "@error_policy", skip_serializing_if = "Option::is_none")]
     error_policy: Option<&'static str>,
+    #[serde(rename = "@iothread", skip_serializing_if = "Option::is_none")]
+    io_thread: Option<u32>,
 }
 
 #[derive(Debug, Serialize)]
@@ -161,9 +167,10 @@ struct SecretReference {
     uuid: Uuid,
 }
 
-/// Writes the element of a disk that is attached to a running guest.
-pub fn write_disk(disk: &GuestDisk) -> Result<String, DefinitionError> {
-    print(&volume(disk, None)?)
+/// Writes the element of a disk that is attached to the running guest of libvirt's `document`.
+pub fn write_disk(disk: &GuestDisk, document: &str) -> Result<String, DefinitionError> {
+    // An older agent may have started the guest without the I/O thread of its revision.
+    print(&volume(disk, None, document.contains("<iothreads>"))?)
 }
 
 /// Returns the element of the disk at `slot` in libvirt's `document`.
@@ -178,7 +185,11 @@ pub(super) fn find_disk(document: &str, slot: u32) -> Option<Range<usize>> {
     Some(document[..target].rfind("<disk ")?..target + document[target..].find(END)? + END.len())
 }
 
-pub(super) fn volume(disk: &GuestDisk, boot: Option<Boot>) -> Result<Disk<'_>, DefinitionError> {
+pub(super) fn volume(
+    disk: &GuestDisk,
+    boot: Option<Boot>,
+    has_io_thread: bool,
+) -> Result<Disk<'_>, DefinitionError> {
     if disk.serial.len() > DISK_SERIAL_MAX_BYTES {
         return Err(DefinitionError::Serial(disk.serial.clone()));
     }
@@ -191,7 +202,14 @@ pub(super) fn volume(disk: &GuestDisk, boot: Option<Boot>) -> Result<Disk<'_>, D
     Ok(Disk {
         kind,
         device: "disk",
-        driver: DiskDriver { name: "qemu", format, cache: "none", discard: Some("unmap"), error_policy },
+        driver: DiskDriver {
+            name: "qemu",
+            format,
+            cache: "none",
+            discard: Some("unmap"),
+            error_policy,
+            io_thread: has_io_thread.then_some(IO_THREAD),
+        },
         source: source(disk)?,
         target: DiskTarget { name: target_name(disk.slot), bus: "virtio" },
         readonly: None,
@@ -234,7 +252,14 @@ pub(super) fn seed(path: &Path) -> Result<Disk<'_>, DefinitionError> {
     Ok(Disk {
         kind: "file",
         device: "disk",
-        driver: DiskDriver { name: "qemu", format: "raw", cache: "none", discard: None, error_policy: None },
+        driver: DiskDriver {
+            name: "qemu",
+            format: "raw",
+            cache: "none",
+            discard: None,
+            error_policy: None,
+            io_thread: None,
+        },
         source: Source { file: Some(writable_path("seed path", path)?), ..Source::default() },
         // The name after the last slot's.
         target: DiskTarget { name: target_name(SLOTS), bus: "virtio" },

@@ -28,6 +28,8 @@ pub(super) struct Domain<'a> {
     #[serde(rename = "currentMemory")]
     pub(super) current_memory: Mebibytes,
     pub(super) vcpu: Vcpu,
+    #[serde(rename = "iothreads", skip_serializing_if = "Option::is_none")]
+    pub(super) io_threads: Option<u32>,
     pub(super) os: Os<'a>,
     pub(super) features: Features,
     pub(super) cpu: Cpu<'a>,

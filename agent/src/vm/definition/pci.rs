@@ -11,6 +11,7 @@
 //!         1a.0-2  root ports of the system: seed, rng, balloon
 //!         1b      virtio-serial, for the guest agent
 //!         1c      USB, in a guest with a tablet
+//!         1d      the optional watchdog
 //!         0f-19   free; for system ports to come
 //!         1f      LPC bridge, SATA, SMBus            (q35's own)
 //! ```
@@ -128,6 +129,11 @@ pub(super) fn channel_address() -> PciAddress {
 /// Address of the USB controller.
 pub(super) fn usb_address() -> PciAddress {
     PciAddress::new(0, 0x1c, 0, None)
+}
+
+/// Address of the watchdog.
+pub(super) fn watchdog_address() -> PciAddress {
+    PciAddress::new(0, 0x1d, 0, None)
 }
 
 /// Address of the VGA adapter.

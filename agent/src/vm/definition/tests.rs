@@ -112,6 +112,8 @@ pub(super) fn guest(firmware: Firmware) -> Guest {
         cd_drives: Vec::new(),
         emulated_devices: false,
         windows: false,
+        is_tuned: false,
+        watchdog: false,
         is_rescue: false,
         seed: "/var/lib/rempart/seeds/a.img".into(),
         run_dir: "/run/rempart/guests/a".into(),
@@ -170,6 +172,21 @@ fn windows_gets_secure_boot_and_is_enlightened_only_with_kvm() {
     );
     let without = DefinitionFacts { secure_uefi: None, ..facts() };
     assert_eq!(write(&windows, &without), Err(DefinitionError::NoSecureBoot));
+}
+
+#[test]
+fn only_virtio_disks_of_a_guest_with_an_io_thread_use_it() {
+    let tuned = Guest { is_tuned: true, watchdog: true, emulated_devices: true, ..guest(Firmware::Bios) };
+    let xml = write(&tuned, &facts()).unwrap();
+    assert_eq!(xml.matches(r#" iothread="1""#).count(), 1, "{xml}");
+    assert_eq!(parse(&xml).at("devices/memballoon").attribute("freePageReporting"), "on");
+    assert!(AttachedDevices::read(&xml).unwrap().watchdog);
+    let earlier = write(&guest(Firmware::Bios), &facts()).unwrap();
+    for (document, has_thread) in [(xml, true), (earlier, false)] {
+        assert_eq!(write_disk(&tuned.disks[1], &document).unwrap().contains("iothread"), has_thread);
+    }
+    let chipset = "<domain><devices><watchdog model='itco' action='reset'/></devices></domain>";
+    assert!(!AttachedDevices::read(chipset).unwrap().watchdog);
 }
 
 #[test]

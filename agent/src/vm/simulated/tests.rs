@@ -6,6 +6,8 @@ fn guest(uuid: Uuid) -> Guest {
         gpus: Vec::new(),
         cd_drives: Vec::new(),
         emulated_devices: false,
+        is_tuned: false,
+        watchdog: false,
         windows: false,
         is_rescue: false,
         uuid,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rempart_api::hardware::HardwareProfile;
+use rempart_api::hardware::{HardwareProfile, has_watchdog};
 use rempart_api::portability::FIRMWARE;
 use rempart_api::{Kind, ResourceView, Timestamp, Urn};
 use serde_json::json;
@@ -131,6 +131,7 @@ impl Exporter<'_> {
             memory_gb,
             uefi: boot != "BIOS",
             profile: view.extensions.as_ref().map(HardwareProfile::of).unwrap_or_default(),
+            watchdog: view.extensions.as_ref().is_some_and(has_watchdog),
             nvram: uefi_variables.as_ref().map(|file| self.directory.join(file)),
             disks: disks.collect(),
             nics: addresses.collect(),

@@ -17,6 +17,7 @@ pub(super) struct VirtualHardware<'a> {
     pub(super) memory_gb: u32,
     pub(super) uefi: bool,
     pub(super) profile: HardwareProfile,
+    pub(super) watchdog: bool,
     /// The file with its UEFI variable store.
     pub(super) nvram: Option<PathBuf>,
     /// Disk files in attachment order, each with its serial.
@@ -113,7 +114,15 @@ struct Devices<'a> {
     graphics: TypedElement<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     tpm: Option<Tpm>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    watchdog: Option<Watchdog>,
     rng: Rng,
+}
+
+#[derive(Serialize)]
+struct Watchdog {
+    #[serde(rename = "@model")]
+    model: &'static str,
 }
 
 #[derive(Serialize)]
@@ -269,6 +278,7 @@ pub(super) fn domain(guest: &VirtualHardware<'_>) -> Result<String> {
                 model: "tpm-crb",
                 backend: TpmBackend { kind: "emulator", version: "2.0" },
             }),
+            watchdog: guest.watchdog.then_some(Watchdog { model: "i6300esb" }),
             rng: Rng { model: "virtio", backend: Backend { model: "random", path: "/dev/urandom" } },
         },
     };

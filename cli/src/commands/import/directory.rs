@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rempart_api::hardware::{HardwareProfile, PROFILE};
+use rempart_api::hardware::{HardwareProfile, PROFILE, WATCHDOG};
 use rempart_api::portability::MAC_ADDRESS;
 use rempart_api::tenancy::Countable;
 use rempart_api::{Kind, ResourceView, Urn};
@@ -295,10 +295,11 @@ impl ImportPlan<'_> {
                 None => "its address".to_owned(),
             }),
             Kind::Instance => {
-                // The default profile needs no extension, which an older cluster would refuse.
+                // The defaults need no extension, which an older cluster would refuse.
                 if let Some(extensions) = body.get_mut("extensions").and_then(Value::as_object_mut) {
+                    let defaults = [(PROFILE, HardwareProfile::default().name()), (WATCHDOG, "off")];
                     extensions
-                        .retain(|key, value| key != PROFILE || value != HardwareProfile::default().name());
+                        .retain(|key, value| !defaults.contains(&(key, value.as_str().unwrap_or_default())));
                 }
                 let instance = manifest.instance(from, urn.name());
                 losses.extend(identity::keep_instance_id(

@@ -56,7 +56,8 @@ pub(super) async fn read(screen: &Screen, path: &Path) -> Result<String> {
 
 /// Returns a warning if cloud-init would ignore the user data. The guest reports that only in its own log, which few users read.
 fn cloud_init_warning(name: &str, text: &str) -> Option<String> {
-    if text.starts_with("H4sI") {
+    let is_ignition = serde_json::from_str::<Value>(text).is_ok_and(|config| config["ignition"].is_object());
+    if is_ignition || text.starts_with("H4sI") {
         return None;
     }
     if !has_known_prefix(text) {
@@ -175,6 +176,7 @@ mod tests {
             "#cloud-config-archive\n- type: text/plain\n",
             "Content-Type: multipart/mixed\n",
             "H4sIAAAA",
+            r#"{"ignition": {"version": "3.3.0"}}"#,
         ] {
             assert_eq!(cloud_init_warning("f", valid), None, "{valid}");
         }

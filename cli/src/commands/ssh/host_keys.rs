@@ -96,7 +96,19 @@ pub(super) async fn find(
         if use_cached_keys(&file, awaited.as_deref(), timed_out)? {
             return Ok(file);
         }
-        if !is_rescue && view.extensions.as_ref().is_some_and(|all| HardwareProfile::of(all).is_windows()) {
+        let profile =
+            view.extensions.as_ref().filter(|_| !is_rescue).map(HardwareProfile::of).unwrap_or_default();
+        if profile == HardwareProfile::Ignition {
+            let message = format!(
+                "the SSH host keys of {} are unknown, because Fedora CoreOS and Flatcar print only their fingerprints",
+                full_name(instance)
+            );
+            return Err(Failure::failed(message).next(format!(
+                "Use plain ssh as the user core, and compare the fingerprint with: rempart logs {}",
+                instance.name()
+            )));
+        }
+        if profile.is_windows() {
             let message = format!(
                 "the SSH host keys of {} are unknown, because Windows does not print them",
                 full_name(instance)

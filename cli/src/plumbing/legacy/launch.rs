@@ -25,6 +25,7 @@ impl LegacyRunner<'_> {
             ("--protect", launch.deletion_protection),
             ("--allow-web", launch.allow_web),
             ("--hardware-profile", launch.hardware_profile.is_some()),
+            ("--watchdog", launch.watchdog),
         ])?;
         if let Some(name) = launch.ssh_key_names.first() {
             return Err(missing_ssh_key(name));

@@ -3,6 +3,8 @@
 //! Using the common baseline lets a guest move to another host of its zone. Operators can cap a zone with a host's `cpuModel`. Once
 //! assigned, the hardware is the same at every start until the owner requests an upgrade.
 //!
+//! The revision depends only on the guest's own host, because an older agent runs a guest of any revision, as one of revision 0.
+//!
 //! An agent that predates capability reports is assumed to support the hardware that guests got at the time. Hosts that were never
 //! seen or are revoked are ignored.
 
@@ -10,8 +12,9 @@ use rempart_api::compute::PowerState;
 use rempart_api::fleet::{Acceleration, GuestHardware, HostReport, HostSpec};
 use rempart_api::{Kind, Urn};
 
+use crate::core::agents::AgentFeature;
 use crate::core::message::Message;
-use crate::core::object::{CpuFeatures, CpuModel, Detail, MachineType, Object};
+use crate::core::object::{CpuFeatures, CpuModel, Detail, Hardware, MachineType, Object};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::State;
@@ -24,6 +27,7 @@ pub(crate) struct BaseHardware {
     pub(crate) machine: MachineType,
     pub(crate) cpu_model: CpuModel,
     pub(crate) cpu_features: CpuFeatures,
+    pub(crate) revision: u8,
 }
 
 /// A host's capabilities, as used for the baseline.
@@ -56,11 +60,7 @@ impl HostCapabilities<'_> {
 
 impl State {
     /// Names a part of a guest's hardware that `host` cannot provide. An emulated CPU is the same everywhere.
-    pub(crate) fn missing_hardware(
-        &self,
-        host: &str,
-        guest: &crate::core::object::Hardware,
-    ) -> Option<Message> {
+    pub(crate) fn missing_hardware(&self, host: &str, guest: &Hardware) -> Option<Message> {
         let virtualization = &self.host_detail(host)?.report.virtualization;
         let offer = HostCapabilities { hardware: virtualization.guest_hardware.as_deref(), newest_cpu: None };
         if !offer.supports_machine_type(guest.machine) {
@@ -112,6 +112,7 @@ impl State {
             machine: MachineType::Q35V7_2,
             cpu_model: oldest,
             cpu_features: CpuFeatures::NONE,
+            revision: 0,
         };
         if self.core().version < ClusterVersion::WITH_GUEST_HARDWARE {
             return base;
@@ -158,10 +159,13 @@ impl Tx {
             Some(Detail::Host(host)) => Some(&host.report),
             _ => None,
         };
-        self.state.newest_hardware(zone, report)
+        let has_revisions = self.state.core.version >= ClusterVersion::WITH_HARDWARE_PROFILES
+            && !self.state.lacks(host, AgentFeature::HardwareProfiles);
+        let revision = if has_revisions { Hardware::NEWEST_REVISION } else { 0 };
+        BaseHardware { revision, ..self.state.newest_hardware(zone, report) }
     }
 
-    /// Gives an instance that is off the machine type and the CPU that a new one would get. Its devices keep their slots.
+    /// Gives an instance that is off the machine type, CPU and revision that a new one would get. Its devices keep their slots.
     pub(super) fn upgrade_hardware(&mut self, mut object: Object) -> Result<(), Refusal> {
         let Some(host) = object.placement().map(|placement| placement.host.clone()) else {
             return Err(Refusal::conflict(message!(
@@ -180,12 +184,12 @@ impl Tx {
             )));
         }
         let Some(hardware) = &mut instance.hardware else { return Ok(()) };
-        let BaseHardware { machine, cpu_model, cpu_features } = base;
-        if (hardware.machine, hardware.cpu_model, hardware.cpu_features) == (machine, cpu_model, cpu_features)
-        {
+        let BaseHardware { machine, cpu_model, cpu_features, revision } = base;
+        let upgraded = Hardware { machine, cpu_model, cpu_features, revision, ..hardware.clone() };
+        if *hardware == upgraded {
             return Ok(());
         }
-        (hardware.machine, hardware.cpu_model, hardware.cpu_features) = (machine, cpu_model, cpu_features);
+        *hardware = upgraded;
         self.advance_generation(object);
         Ok(())
     }

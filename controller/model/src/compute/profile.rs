@@ -12,7 +12,7 @@ use crate::core::refusal::{FieldError, Refusal};
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 
-/// The time that agents give a guest to shut down.
+/// The time that agents give a guest to shut down (`agent/src/plan/power.rs`).
 const SHUTDOWN_SECONDS: u64 = 30;
 /// The further time for Windows, which installs updates during a shutdown.
 const WINDOWS_EXTRA_SHUTDOWN_SECONDS: u64 = 270;
@@ -58,7 +58,7 @@ impl Tx {
         let profile = HardwareProfile::named(&name).ok_or_else(|| {
             let why = message!(
                 "hardware.unknown-profile",
-                "must be virtio, compatible, windows or windows-virtio; the request or its image names {name}"
+                "must be virtio, compatible, windows, windows-virtio or ignition; the request or its image names {name}"
             );
             Refusal::invalid(vec![FieldError::extension(PROFILE, why)])
         })?;

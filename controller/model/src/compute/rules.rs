@@ -97,10 +97,10 @@ impl SpecRules for InstanceSpec {
         tx.check_routed_addresses(&object)?;
         tx.check_serials(&object)?;
         let changes_cd = tx.admit_cd(&mut object, cd::CD)? | tx.admit_cd(&mut object, cd::DRIVER_CD)?;
-        let changes_profile = tx.admit_profile(&mut object)?;
+        let changes_hardware = tx.admit_profile(&mut object)? | tx.admit_watchdog(&object)?;
         match put.old {
             None => tx.place_new(object, put.host),
-            Some(old) => tx.admit_changed_instance(object, self, old, changes_cd || changes_profile),
+            Some(old) => tx.admit_changed_instance(object, self, old, changes_cd || changes_hardware),
         }
     }
 

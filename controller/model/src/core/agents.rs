@@ -34,12 +34,14 @@ pub enum AgentFeature {
     ChangeTracking,
     /// ISO images in the CD drives of guests.
     CdDrives,
-    /// All hardware profiles but the default one, and the TPMs of volumes.
+    /// All hardware profiles but the default one, hardware revisions, and the TPMs of volumes.
     HardwareProfiles,
+    /// The watchdog of a guest.
+    Watchdogs,
 }
 
 impl AgentFeature {
-    const ALL: [AgentFeature; 12] = [
+    const ALL: [AgentFeature; 13] = [
         Self::CustomRoutes,
         Self::LoadBalancers,
         Self::ModelEndpoints,
@@ -52,6 +54,7 @@ impl AgentFeature {
         Self::ChangeTracking,
         Self::CdDrives,
         Self::HardwareProfiles,
+        Self::Watchdogs,
     ];
 
     /// Returns the first release whose agents have the feature.
@@ -68,7 +71,8 @@ impl AgentFeature {
             | Self::AcmeChallenges
             | Self::ChangeTracking
             | Self::CdDrives
-            | Self::HardwareProfiles => Release::new(0, 5),
+            | Self::HardwareProfiles
+            | Self::Watchdogs => Release::new(0, 5),
         }
     }
 
@@ -91,6 +95,7 @@ impl AgentFeature {
             Self::ChangeTracking => message!("agent.feature-change-tracking", "change tracking"),
             Self::CdDrives => message!("agent.feature-cd-drives", "CD drives"),
             Self::HardwareProfiles => message!("agent.feature-hardware-profiles", "hardware profiles"),
+            Self::Watchdogs => message!("agent.feature-watchdogs", "watchdogs"),
         }
     }
 
@@ -103,7 +108,8 @@ impl AgentFeature {
             | Self::Gpus
             | Self::BalancerRoutes
             | Self::CdDrives
-            | Self::HardwareProfiles => true,
+            | Self::HardwareProfiles
+            | Self::Watchdogs => true,
             // The policy is on in every new installation, and a guest works without it.
             Self::NetworkPolicy
             | Self::NetworkSurvey

@@ -52,7 +52,7 @@ listed! {
         RestoreInPlace => "Restore a backup in place",
         Reinitialize => "Reinitialize an instance",
         ChangeDataVolumes => "Change the data volumes of an instance",
-        UpgradeHardware => "Upgrade the hardware, or change its profile",
+        UpgradeHardware => "Upgrade the hardware, or change its profile or watchdog",
         ChangeNics => "Attach or detach a NIC",
         ChangeCd => "Attach or eject a CD",
         Rescue => "Enter or leave rescue mode",

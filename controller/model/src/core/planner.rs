@@ -9,7 +9,7 @@ mod parts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rempart_api::hardware::{HardwareProfile, PROFILE};
+use rempart_api::hardware::{HardwareProfile, PROFILE, has_watchdog};
 use rempart_api::workflow::{Change, ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION};
 use rempart_api::{ErrorCode, Timestamp, Urn};
 use serde_json::Value;
@@ -190,6 +190,11 @@ impl<'a> Planner<'a> {
         Ok(self.put_spec(urn, spec))
     }
 
+    /// Returns the spec of `object` with its secrets in clear text.
+    pub(crate) fn clear_spec(&self, object: &Object) -> Spec {
+        self.context.secrets.open(object).unwrap_or_else(|| object.spec.clone())
+    }
+
     /// Checks and seals the clear secrets of a spec.
     pub(crate) fn seal(&self, urn: &Urn, spec: &mut Spec) -> Result<(), Refusal> {
         spec.check_clear_secrets()?;
@@ -220,7 +225,7 @@ impl<'a> Planner<'a> {
     pub(crate) fn create_or_reuse(&mut self, put: PutCommand, owner: Option<&Urn>) -> Result<(), Refusal> {
         let Some(existing) = self.live(&put.urn) else { return self.create(put, owner) };
         self.authorise(&put.urn, VerbSet::GET, "read")?;
-        let spec = self.context.secrets.open(&existing).unwrap_or_else(|| existing.spec.clone());
+        let spec = self.clear_spec(&existing);
         let source = [rempart_api::snapshot::COPIED_FROM, rempart_api::backup::RESTORED_FROM]
             .into_iter()
             .find(|source| put.extensions.get(*source) != existing.extensions.get(*source));
@@ -232,8 +237,10 @@ impl<'a> Planner<'a> {
             .extensions
             .get(PROFILE)
             .is_some_and(|name| name != HardwareProfile::of(&existing.extensions).name());
+        let lacks_watchdog = has_watchdog(&put.extensions) && !has_watchdog(&existing.extensions);
         let metadata = source
             .or(has_other_profile.then_some("hardwareProfile"))
+            .or(lacks_watchdog.then_some("watchdog"))
             .or(has_other_image.then_some("image"))
             .or(lacks_label.then_some("labels"))
             .map(str::to_owned);

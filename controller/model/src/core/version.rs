@@ -229,7 +229,7 @@ impl ClusterVersion {
     pub const WITH_CD_DRIVES: ClusterVersion = ClusterVersion(6);
     /// The first version with a rescue mode for instances.
     pub const WITH_RESCUE_MODE: ClusterVersion = ClusterVersion(6);
-    /// The first version in which an instance can have a hardware profile.
+    /// The first version in which an instance can have a hardware profile, a hardware revision and a watchdog.
     pub const WITH_HARDWARE_PROFILES: ClusterVersion = ClusterVersion(6);
     /// The first version in which a volume can have a TPM.
     pub const WITH_TPMS: ClusterVersion = ClusterVersion(6);
@@ -311,7 +311,7 @@ impl Command {
             Self::Model(model) if model.has_header_analysis() => ClusterVersion::WITH_ENDPOINT_ROLLOUTS,
             Self::Model(_) => ClusterVersion(Kind::Model.since()),
             Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
-            Self::HostSeen(seen) if !seen.report.leftover_profiles.is_empty() => {
+            Self::HostSeen(seen) if !seen.report.leftover_hardware.is_empty() => {
                 ClusterVersion::WITH_HARDWARE_PROFILES
             }
             Self::HostSeen(seen) if !seen.report.gpus.is_empty() => ClusterVersion::WITH_GPUS,

@@ -33,10 +33,14 @@ fn device_features(instance: &Object, before: Option<&Object>) -> impl Iterator<
     let has_cd = instance.loaded_cds().iter().any(|cd| cd.is_some() && !earlier.contains(cd));
     let has_profile = instance.profile() != HardwareProfile::default()
         && Some(instance.profile()) != before.map(Object::profile);
-    has_cd
-        .then_some(AgentFeature::CdDrives)
-        .into_iter()
-        .chain(has_profile.then_some(AgentFeature::HardwareProfiles))
+    let has_watchdog = instance.has_watchdog() && !before.is_some_and(Object::has_watchdog);
+    [
+        has_cd.then_some(AgentFeature::CdDrives),
+        has_profile.then_some(AgentFeature::HardwareProfiles),
+        has_watchdog.then_some(AgentFeature::Watchdogs),
+    ]
+    .into_iter()
+    .flatten()
 }
 
 impl State {

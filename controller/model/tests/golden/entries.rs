@@ -584,7 +584,7 @@ pub(crate) fn host_report() -> HostReport {
             running: true,
         }],
         leftovers: Vec::new(),
-        leftover_profiles: Default::default(),
+        leftover_hardware: Default::default(),
         disk: None,
         network: None,
         pools: Vec::new(),

@@ -374,7 +374,12 @@ fn objects() -> Vec<Object> {
         let (system, content) = (crate::workflows::rescue_system(), blob(BlobFormat::Raw).into());
         instance.rescue = Some(Box::new(rempart_model::RescueMode { system, content, was_on: true }));
     }
-    objects.extend([host, newer, with_cd, rescued]);
+    let mut revised = newer.clone();
+    revised.extensions = crate::map(&[(rempart_api::hardware::WATCHDOG, "on")]).into();
+    if let Detail::Instance(instance) = &mut revised.detail {
+        instance.hardware.as_mut().unwrap().revision = 1;
+    }
+    objects.extend([host, newer, with_cd, rescued, revised]);
     let mut snapshotted =
         objects.iter().find(|object| object.spec.kind() == Kind::BlockStorage).unwrap().clone();
     let mut releasing = objects.iter().find(|object| object.spec.kind() == Kind::Instance).unwrap().clone();
@@ -583,6 +588,7 @@ fn instance(off_cause: OffCause) -> InstanceDetail {
         power_state_since: Some(time(1)),
         off_cause: Some(off_cause),
         hardware: Some(Hardware {
+            revision: 0,
             gpus: None,
             machine: MachineType::Q35V7_2,
             cpu_model: CpuModel::Westmere,

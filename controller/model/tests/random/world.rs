@@ -546,7 +546,7 @@ impl World {
             virtualization: Virtualization { uefi: true, ..Virtualization::default() },
             hypervisor: HypervisorHealth { available: healthy, ..HypervisorHealth::default() },
             leftovers: leftovers(size),
-            leftover_profiles: Default::default(),
+            leftover_hardware: Default::default(),
             migration: self.has_migrations.then_some(MigrationSupport { max_parallel: 1, receives: true }),
             pools: ceph.into_iter().chain(directory).collect(),
             agent_version: if self.has_outdated_agent && host == "h1" { "0.3.0" } else { "0.5.0" }.to_owned(),

@@ -1,5 +1,6 @@
 //! Converts the desired state of an instance, and adds the secrets that its guest needs.
 
+use rempart_api::hardware::HardwareProfile;
 use rempart_model::{DesiredInstance, DesiredNic};
 use rempart_proto::agent::v1 as proto;
 
@@ -32,6 +33,9 @@ pub(in crate::fleet) fn instance(instance: DesiredInstance, sealer: &Sealer) -> 
             nics: instance.nics.iter().map(nic).collect(),
             emulated_devices: instance.profile.has_emulated_devices(),
             windows,
+            ignition: instance.profile == HardwareProfile::Ignition,
+            revision: hardware.revision.into(),
+            watchdog: instance.watchdog,
             cd_drives: instance
                 .cd_drives
                 .iter()

@@ -33,7 +33,14 @@ export const tenant: typeof en = {
   ejectCdHint: (image) => `Le CD ${image} sera éjecté, même si le système l’utilise encore.`,
   hardwareFromSource: "Selon la source",
   changeHardware: "Changer de matériel",
-  sameHardware: "L’instance utilise déjà ce profil matériel.",
+  sameHardware: "L’instance utilise déjà ce matériel.",
+  watchdog: "Watchdog",
+  watchdogHint: "Réinitialise le système invité s’il se bloque. Celui-ci doit disposer du pilote i6300esb et armer le watchdog.",
+  withWatchdog: "avec watchdog",
+  ignitionLoginHint:
+    "L’utilisateur core reçoit les clés SSH. Si vous fournissez une configuration Ignition dans les données utilisateur, ajoutez-y aussi les clés.",
+  ignitionUserDataHint:
+    "Configuration Ignition au format JSON, lue au premier démarrage. Visible par les membres disposant d’un accès en lecture.",
   hardwareDriversHint:
     "Le système ne démarre pas sans les pilotes des nouveaux périphériques. Vous pouvez toujours revenir au profil précédent.",
   hardwareRunningHint: "L’instance est démarrée. La modification prendra effet à son prochain démarrage.",

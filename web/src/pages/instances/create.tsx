@@ -83,6 +83,7 @@ function initialFields(catalogue: Catalogue, tenant: string): LaunchFields {
     keys: { names: lastKeyNames(tenant, catalogue.keys), pasted: "" },
     userData: "",
     isProtected: false,
+    watchdog: false,
   };
 }
 
@@ -101,7 +102,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
     value: fields[key],
     onValue: (value: LaunchFields[K]) => set({ [key]: value }),
   });
-  const tick = (key: "publicIp" | "allowWeb" | "isProtected" | "newTpm") => ({
+  const tick = (key: "publicIp" | "allowWeb" | "isProtected" | "newTpm" | "watchdog") => ({
     checked: fields[key],
     onValue: bind(key).onValue,
   });
@@ -110,12 +111,14 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
     catalogue.images.find((item) => usesImage(source) && imageName(item, catalogue.images) === sourceName);
   const image = imageOf(fields);
   const entered = toLaunch(fields, catalogue.isNew);
-  const isWindows = isWindowsProfile(fields.hardwareProfile || proposedProfile(image));
-  // The server generates the initial password of a Windows guest.
-  const asksForCredentials = needsCredentials(image) && !isWindows;
+  const profile = fields.hardwareProfile || proposedProfile(image);
+  const isWindows = isWindowsProfile(profile);
+  const isIgnition = profile === "ignition";
+  // The server generates the initial password of a Windows guest, and Ignition cannot read the cloud-config that sets one.
+  const asksForCredentials = needsCredentials(image) && !isWindows && !isIgnition;
   const loginHints = isWindows
     ? { iso: t.windowsIsoLoginHint, disk: t.windowsLoginHint, keys: t.windowsKeysHint }
-    : { iso: t.isoLoginHint, disk: t.ownCredentialsHint, keys: `${t.sshKeysHint} ${t.createKeyHint}` };
+    : { iso: t.isoLoginHint, disk: isIgnition ? t.ignitionLoginHint : t.ownCredentialsHint, keys: `${t.sshKeysHint} ${t.createKeyHint}` };
   // Without a key, the password is the only way in. It is set through user data, and an instance has only one such document.
   const needsPassword = asksForCredentials && !hasCredentials(entered) && !fields.userData;
   const usesPassword = needsPassword || (wantsPassword && asksForCredentials);
@@ -274,11 +277,12 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
             </div>
             {network && <GroupPreview key={fields.group} scope={scope} name={fields.group} />}
             {source !== "iso" && <div class="columns">{hardwareField}</div>}
+            <Checkbox label={t.watchdog} hint={t.watchdogHint} {...tick("watchdog")} />
             <TextArea
               label={t.userData}
               rows={5}
-              placeholder="#cloud-config"
-              hint={isWindows ? t.windowsUserDataHint : t.userDataHint}
+              placeholder={isIgnition ? '{"ignition": {"version": "3.4.0"}}' : "#cloud-config"}
+              hint={isWindows ? t.windowsUserDataHint : isIgnition ? t.ignitionUserDataHint : t.userDataHint}
               {...bind("userData")}
             />
           </details>

@@ -11,7 +11,7 @@ import { ProtectionButton } from "../protection";
 import { CdButtons, cdOf, hasDriverDrive } from "./cd";
 import { Copyable } from "./connect";
 import { GroupsOf } from "./groups";
-import { ChangeHardware, hardwareProfileOf } from "./hardware";
+import { ChangeHardware, hardwareProfileOf, hasWatchdog } from "./hardware";
 import { Labels } from "./labels";
 import { Resize } from "./resize";
 import { describeSize } from "./sizes";
@@ -51,7 +51,8 @@ export function Facts({ view, nics, publicAddresses, size, boot }: FactsProps) {
         {size ? describeSize(size.spec) : nameOf(spec.skuRef.resource)} {!isManaged && <Resize view={view} size={size} />}
       </Fact>
       <Fact term={t.hardware}>
-        {t.hardwareProfiles[hardwareProfileOf(view)]} {!isManaged && <ChangeHardware view={view} />}
+        {t.hardwareProfiles[hardwareProfileOf(view)]}
+        {hasWatchdog(view) && `, ${t.withWatchdog}`} {!isManaged && <ChangeHardware view={view} />}
       </Fact>
       {boot?.status?.tpm && <Fact term="TPM">{t.tpmOnBootVolume}</Fact>}
       <Fact term={t.zone}>{spec.zone}</Fact>

@@ -1,21 +1,24 @@
-// Changes the hardware profile of an instance. A running guest keeps its devices until its next start.
+// Changes the hardware profile and the watchdog of an instance. A running guest keeps its devices until its next start.
 
 import { useState } from "preact/hooks";
 import { bodyOf } from "../../api/change";
 import { writePermission } from "../../api/dry-run";
 import type { Instance } from "../../api/resource";
 import { ChangeButton } from "../../components/action-buttons";
-import { cliIn } from "../../components/commands";
-import { Select } from "../../components/field";
+import { cliIn, flag } from "../../components/commands";
+import { Checkbox, Select } from "../../components/field";
 import { t } from "../../locales/tenant";
 import { isWindowsProfile, type HardwareProfile } from "../hardware-profile";
 
 const HARDWARE_PROFILE = "rempart.compute/hardware-profile";
+const WATCHDOG = "rempart.compute/watchdog";
 
 export function hardwareProfileOf({ extensions }: Instance): HardwareProfile {
   const profile = extensions?.[HARDWARE_PROFILE];
-  return profile === "compatible" || isWindowsProfile(profile) ? profile : "virtio";
+  return profile === "compatible" || profile === "ignition" || isWindowsProfile(profile) ? profile : "virtio";
 }
+
+export const hasWatchdog = ({ extensions }: Instance) => extensions?.[WATCHDOG] === "on";
 
 export const isWindows = (view: Instance) => isWindowsProfile(hardwareProfileOf(view));
 
@@ -26,8 +29,13 @@ export function ChangeHardware({ view }: { view: Instance }) {
   const { name, ref, deletedAt } = view.metadata;
   const current = hardwareProfileOf(view);
   const [profile, setProfile] = useState<string>(current);
-  // The server refuses a change from one pair of profiles to the other.
-  const choices: HardwareProfile[] = isWindows(view) ? ["windows", "windows-virtio"] : ["virtio", "compatible"];
+  const [watchdog, setWatchdog] = useState(hasWatchdog(view));
+  const newProfile = profile === current ? undefined : profile;
+  const newWatchdog = watchdog === hasWatchdog(view) ? undefined : watchdog ? "on" : "off";
+  // The server keeps the profile if the extension is omitted, so `virtio` is written too.
+  const changes = { ...(newProfile && { [HARDWARE_PROFILE]: newProfile }), ...(newWatchdog && { [WATCHDOG]: newWatchdog }) };
+  // The server refuses a change to or from the profiles for Windows.
+  const choices: HardwareProfile[] = isWindows(view) ? ["windows", "windows-virtio"] : ["virtio", "compatible", "ignition"];
   return (
     <ChangeButton
       view={view}
@@ -37,11 +45,13 @@ export function ChangeHardware({ view }: { view: Instance }) {
       confirm={t.save}
       blocked={deletedAt && t.errors.deleting}
       requires={writePermission(ref)}
-      disabledReason={profile === current ? t.sameHardware : undefined}
-      onOpen={() => setProfile(current)}
-      // The server keeps the profile if the extension is omitted, so `virtio` is written too.
-      edit={(latest) => bodyOf({ ...latest, extensions: { ...latest.extensions, [HARDWARE_PROFILE]: profile } })}
-      rempart={cliIn(view.metadata, "set-hardware", name, "--profile", profile)}
+      disabledReason={newProfile || newWatchdog ? undefined : t.sameHardware}
+      onOpen={() => {
+        setProfile(current);
+        setWatchdog(hasWatchdog(view));
+      }}
+      edit={(latest) => bodyOf({ ...latest, extensions: { ...latest.extensions, ...changes } })}
+      rempart={cliIn(view.metadata, "set-hardware", name, flag("--profile", newProfile), flag("--watchdog", newWatchdog))}
     >
       <Select
         label={t.hardware}
@@ -50,7 +60,8 @@ export function ChangeHardware({ view }: { view: Instance }) {
         value={profile}
         onValue={setProfile}
       />
-      <p>{t.hardwareDriversHint}</p>
+      {newProfile && <p>{t.hardwareDriversHint}</p>}
+      <Checkbox label={t.watchdog} hint={t.watchdogHint} checked={watchdog} onValue={setWatchdog} />
       {view.status?.powerState === "on" && <p>{t.hardwareRunningHint}</p>}
     </ChangeButton>
   );

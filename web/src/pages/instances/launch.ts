@@ -25,6 +25,7 @@ export interface LaunchFields {
   volumeSku: string;
   zone: string;
   hardwareProfile: string;
+  watchdog: boolean;
   newTpm: boolean;
   /** The network, or empty for an instance without a NIC. */
   network: string;
@@ -51,6 +52,7 @@ export function toLaunch(fields: LaunchFields, createWorkspace: boolean): Launch
     ...(sku && { sku }),
     ...(zone && { zone }),
     ...(hardwareProfile && { hardwareProfile }),
+    ...(fields.watchdog && { watchdog: true }),
     ...(isCopy(source) && fields.newTpm && { newTpm: true }),
     ...(createsVolume && sizeGB && { sizeGB: Number(sizeGB) }),
     ...(createsVolume && volumeSku && { volumeSku }),
@@ -75,6 +77,7 @@ export function toFields(launch: Launch): LaunchFields {
     volumeSku: asText(launch.volumeSku),
     zone: asText(launch.zone),
     hardwareProfile: asText(launch.hardwareProfile),
+    watchdog: launch.watchdog === true,
     newTpm: launch.newTpm === true,
     network: network?.none === true ? "" : asText(network?.name) || DEFAULT_NETWORK,
     group: asText(asList(network?.securityGroups)[0]) || DEFAULT_NETWORK,
@@ -107,6 +110,7 @@ export const launchCommand = (name: string, launch: Launch, scope: Scope) =>
     flag("--sku", launch.sku),
     flag("--zone", launch.zone),
     flag("--hardware-profile", launch.hardwareProfile),
+    launch.watchdog && "--watchdog",
     launch.newTpm && "--new-tpm",
     flag("--size-gb", launch.sizeGB),
     flag("--volume-sku", launch.volumeSku),

@@ -20,7 +20,7 @@ fn attached_devices_round_trip() {
 fn disk_in_ceph_gets_the_user_of_another_host() {
     let disk = |user| GuestDisk { encrypted: true, ..GuestDisk::new(Uuid::nil(), rbd_source(user), 1) };
     let first = "<disk type='file'><source file='/a'></source><target dev='vda'/></disk>";
-    let document = |user| format!("{first}{}", write_disk(&disk(user)).unwrap()).replace('"', "'");
+    let document = |user| format!("{first}{}", write_disk(&disk(user), "").unwrap()).replace('"', "'");
     let moved = with_disk_source(&document("host-1"), &disk("host-2")).unwrap().replace('"', "'");
     assert!(moved.split_whitespace().eq(document("host-2").split_whitespace()), "{moved}");
 }
@@ -73,6 +73,7 @@ fn hot_plugged_nic_has_its_link_down_and_the_address_of_its_next_start() {
         mtu: 1450,
         slot: 3,
         is_emulated: false,
+        queues: 2,
     };
     let element = write_nic(&nic).unwrap();
     let mut expected = AttachedDevices::default();

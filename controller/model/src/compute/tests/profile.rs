@@ -1,5 +1,5 @@
 use rempart_api::fleet::HostReport;
-use rempart_api::hardware::{IMAGE_PROFILE, PROFILE};
+use rempart_api::hardware::{HardwareProfile, IMAGE_PROFILE, LeftoverHardware, PROFILE, WATCHDOG};
 use rempart_api::{ErrorCode, Kind, Urn};
 use serde_json::json;
 
@@ -74,7 +74,8 @@ fn unknown_profiles_older_agents_and_migrations_are_refused() {
 }
 
 #[test]
-fn adopted_orphan_keeps_its_profile() {
+fn adopted_orphan_keeps_its_hardware() {
+    let hardware = LeftoverHardware { profile: HardwareProfile::Compatible, revision: 1, watchdog: true };
     let (before, vm) = compatible();
     let leftovers = before
         .state
@@ -88,7 +89,7 @@ fn adopted_orphan_keeps_its_profile() {
         "a",
         HostReport {
             leftovers,
-            leftover_profiles: [(before.get(&vm).uid.to_string(), "compatible".to_owned())].into(),
+            leftover_hardware: [(before.get(&vm).uid.to_string(), hardware)].into(),
             ..migrating_host()
         },
     );
@@ -99,7 +100,83 @@ fn adopted_orphan_keeps_its_profile() {
         workspace_uid: uuid::Uuid::max(),
     };
     world.apply(Command::Adopt(adopt.into())).unwrap();
-    assert_eq!(world.get(&vm).profile().name(), "compatible");
+    let desired = (world.get(&vm).profile(), revision(&world, "vm"), world.get(&vm).has_watchdog());
+    assert_eq!(desired, (hardware.profile, hardware.revision, hardware.watchdog));
+}
+
+fn revision(world: &World, name: &str) -> u8 {
+    world.detail(&instance(name)).hardware.as_ref().unwrap().revision
+}
+
+#[test]
+fn instance_keeps_its_revision_until_its_hardware_is_upgraded() {
+    let (mut world, vm) = (World::for_workflows(), instance("vm"));
+    world.join("h1", "a", HostReport { agent_version: "0.4.0".into(), ..migrating_host() });
+    world.launched("vm", json!({}));
+    world.join("h1", "a", migrating_host());
+    world.launched("new", json!({}));
+    world.workflow(&vm, "rebuild", json!({})).unwrap();
+    world.converge();
+    world.stop(&vm).unwrap();
+    world.converge();
+    assert_eq!([revision(&world, "vm"), revision(&world, "new")], [0, 1]);
+    world.instance_action(&vm, rempart_api::action::InstanceAction::UpgradeHardware).unwrap();
+    assert_eq!(revision(&world, "vm"), 1);
+}
+
+#[test]
+fn watchdog_is_sent_to_the_host_and_needs_a_recent_agent() {
+    let (mut world, vm) = (World::for_workflows(), instance("vm"));
+    let set = |world: &mut World, value: &str| {
+        world.edit(&vm, |put| _ = put.extensions.insert(WATCHDOG.into(), value.into()))
+    };
+    let old = || HostReport { agent_version: "0.4.0".into(), ..migrating_host() };
+    world.join("h1", "a", migrating_host());
+    world.launched("vm", json!({"watchdog": true}));
+    assert!(set(&mut world, "true").unwrap_err().detail.contains("must be on or off"));
+    world.join("h2", "a", old());
+    assert!(world.migrate("m", &vm, json!({})).unwrap_err().detail.contains("watchdogs"));
+
+    let mut migrating = world.clone();
+    migrating.join("h2", "a", migrating_host());
+    migrating.migrate("m", &vm, json!({})).unwrap();
+    assert_eq!(set(&mut migrating, "off").unwrap_err().class, RefusalClass::Conflict);
+
+    world.join("h1", "a", old());
+    set(&mut world, "off").unwrap();
+    assert!(world.history(&vm).starts_with("updating"), "{}", world.history(&vm));
+    let again = json!({"image": "debian-12", "reuse": true, "watchdog": true});
+    assert!(world.plan(&vm, "launch", again).unwrap_err().detail.contains("in watchdog"));
+    assert_eq!(set(&mut world, "on").unwrap_err().code, Some(ErrorCode::AgentTooOld));
+}
+
+#[test]
+fn ignition_configuration_selects_its_profile_and_butane_is_refused() {
+    let (mut world, vm) = (World::for_workflows(), instance("vm"));
+    world.join("h1", "a", migrating_host());
+    let (config, butane) = (
+        "\u{feff}{\r\n\"ignition\": {\"version\": \"3.3.0\"}}",
+        "# web\r\nvariant: \"fcos\"\r\nversion: 1.5.0",
+    );
+    for (user_data, named, expected) in [
+        (config, None, ["ignition", "core"]),
+        ("", Some("ignition"), ["ignition", "core"]),
+        (config, Some("virtio"), ["virtio", "debian"]),
+        (r#"{"other": {}}"#, None, ["virtio", "debian"]),
+        ("#!/bin/sh\ncat <<END\nvariant: fcos\nEND", None, ["virtio", "debian"]),
+    ] {
+        let mut world = world.clone();
+        world.launched("vm", json!({"userData": user_data, "hardwareProfile": named}));
+        let login_name = &world.get(&vm).annotations[rempart_api::login::ANNOTATION];
+        assert_eq!([world.get(&vm).profile().name(), login_name], expected, "{user_data}");
+    }
+    let body = json!({"image": "debian-12", "userData": butane});
+    assert!(world.plan(&vm, "launch", body.clone()).unwrap_err().detail.contains("Butane"));
+    world.launched("vm", json!({"userData": config}));
+    assert!(world.plan(&vm, "rebuild", body).unwrap_err().detail.contains("Butane"));
+    assert!(world.plan(&vm, "rebuild", json!({})).unwrap().warnings.is_empty());
+    let warnings = world.plan(&vm, "rebuild", json!({"userData": "#cloud-config"})).unwrap().warnings;
+    assert!(format!("{warnings:?}").contains("switch to virtio"), "{warnings:?}");
 }
 
 #[test]

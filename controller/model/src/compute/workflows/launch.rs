@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rempart_api::backup::RESTORED_FROM;
 use rempart_api::cd::{CD, DRIVER_CD};
 use rempart_api::compute::InstanceSpec;
-use rempart_api::hardware::{HardwareProfile, IMAGE_PROFILE, PROFILE};
+use rempart_api::hardware::{HardwareProfile, IMAGE_PROFILE, PROFILE, WATCHDOG};
 use rempart_api::portability::SERIAL;
 use rempart_api::protection::{DELETION_PROTECTION, ON};
 use rempart_api::snapshot::COPIED_FROM;
@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::cd::cd_of;
+use crate::compute::ignition;
 use crate::core::command::PutCommand;
 use crate::core::object::{BackupDetail, Detail, HardwareDisk, Object};
 use crate::core::planner::lookup::{absolute, invalid, named, relative, workspace_of};
@@ -161,13 +162,18 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
         let sku = self.sku(instance, Kind::InstanceSku, "/sku", request.sku.as_deref())?;
         let keys = self.ssh_keys(instance, &request.ssh_keys, &request.ssh_key_names)?;
         let BootSource { mut volumes, login_name, cd, profile } = self.boot_source(instance, request)?;
+        let profile = profile.or_else(|| {
+            let is_known = self.state().core().version >= ClusterVersion::WITH_HARDWARE_PROFILES;
+            Some(ignition::profile_for(request.user_data.as_ref()).filter(|_| is_known)?.name().to_owned())
+        });
         // A repeated launch keeps a profile that was changed since, unless it names one.
         let profile =
             request.hardware_profile.map(|chosen| chosen.name().to_owned()).or(profile.filter(|_| !exists));
-        if profile.is_some() {
+        if profile.is_some() || request.watchdog {
             self.state().check_version(ClusterVersion::WITH_HARDWARE_PROFILES)?;
         }
         let chosen = profile.as_deref().and_then(HardwareProfile::named).unwrap_or_default();
+        ignition::check_user_data(chosen, request.user_data.as_ref())?;
         let needs_drivers = !exists && chosen.is_windows() && (chosen.has_emulated_devices() || cd.is_some());
         let drivers = needs_drivers.then(|| self.default_driver_cd(instance)).flatten();
         self.add_data_volumes(instance, request, &mut volumes)?;
@@ -189,6 +195,7 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
             put.extensions.extend(cd.clone().map(|image| (CD.to_owned(), image)));
             put.extensions.extend(drivers.clone().map(|image| (DRIVER_CD.to_owned(), image)));
             put.extensions.extend(profile.clone().map(|name| (PROFILE.to_owned(), name)));
+            put.extensions.extend(request.watchdog.then(|| (WATCHDOG.to_owned(), ON.to_owned())));
             put.labels.clone_from(&request.labels);
             planner.add(put, None, request)?;
             planner.check_quotas()
@@ -236,7 +243,13 @@ impl Planner<'_> {
                 (Some(name), None, None, None) => {
                     let image = self.image(instance, name)?;
                     (cd, profile) = (cd_of(&image), image.annotations.get(IMAGE_PROFILE).cloned());
-                    (vec![self.boot_volume_for(instance, request, &image)?], Some(login_name_of(&image)))
+                    let chosen = request
+                        .hardware_profile
+                        .or_else(|| ignition::profile_for(request.user_data.as_ref()));
+                    (
+                        vec![self.boot_volume_for(instance, request, &image)?],
+                        Some(login_name_of(&image, chosen)),
+                    )
                 }
                 (None, Some(name), None, None) => {
                     if request.size_gb.is_some() {
@@ -359,7 +372,9 @@ impl Planner<'_> {
     fn login_name_in(&self, volume: &Object) -> Option<String> {
         let mut users = self.state().referrers(&volume.urn).filter(|user| user.urn.kind() == Kind::Instance);
         let of_instance = users.find_map(|user| login::annotated(&user.annotations).map(str::to_owned));
-        of_instance.or_else(|| self.state().linked(volume, Kind::Image).next().map(login_name_of))
+        of_instance.or_else(|| {
+            self.state().linked(volume, Kind::Image).next().map(|image| login_name_of(image, None))
+        })
     }
 
     fn add_data_volumes(
@@ -426,8 +441,13 @@ impl Planner<'_> {
     }
 }
 
-pub(super) fn login_name_of(image: &Object) -> String {
-    login::of_image(image.urn.name(), &image.annotations).to_owned()
+pub(super) fn login_name_of(image: &Object, chosen: Option<HardwareProfile>) -> String {
+    let profile = chosen.or_else(|| HardwareProfile::named(image.annotations.get(IMAGE_PROFILE)?));
+    match login::annotated(&image.annotations) {
+        None if profile == Some(HardwareProfile::Ignition) => login::IGNITION_USER,
+        _ => login::of_image(image.urn.name(), &image.annotations),
+    }
+    .to_owned()
 }
 
 impl Planner<'_> {

@@ -7,12 +7,14 @@ use rempart_api::compute::InstanceSpec;
 use rempart_api::hardware::{HardwareProfile, IMAGE_PROFILE};
 use rempart_api::settings::is_creation_only;
 use rempart_api::workflow::{
-    ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION, REPLACES_ANNOTATION, Rebuild, Resize, predecessors,
+    ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION, REPLACES_ANNOTATION, Rebuild, Resize, UserData,
+    predecessors,
 };
 use rempart_api::{Kind, Reference, Urn, login};
 
 use super::cd::cd_of;
 use super::launch::login_name_of;
+use crate::compute::ignition;
 use crate::core::capacity::requirements;
 use crate::core::command::{BatchStep, PutCommand};
 use crate::core::conflicts::{Activity, Decision, Operation};
@@ -76,12 +78,12 @@ impl Plan<Rebuild, InstanceSpec> for Planner<'_> {
             }
         };
         let volume = self.create_boot_volume(&instance, &old, &image)?;
-        self.update_first_boot_data(
-            &instance,
-            request,
-            request.image.as_ref().map(|_| login_name_of(&image)),
-        )?;
         let proposed = image.annotations.get(IMAGE_PROFILE).and_then(|name| HardwareProfile::named(name));
+        let proposed =
+            proposed.or_else(|| ignition::profile_for(self.next_user_data(&instance, request).as_ref()));
+        ignition::check_user_data(instance.profile(), request.user_data.as_ref())?;
+        let login_name = request.image.as_ref().map(|_| login_name_of(&image, proposed));
+        self.update_first_boot_data(&instance, request, login_name)?;
         self.warn_of_other_profile(&instance, proposed.unwrap_or_default());
         if let Some(value) = cd_of(&image) {
             self.attach_cd(urn, CD, value)?;
@@ -127,6 +129,14 @@ impl Planner<'_> {
             .filter_map(|uid| self.state().by_uid(*uid))
             .map(|volume| volume.urn.clone())
             .collect()
+    }
+
+    /// Returns the user data, in clear text, that an instance has after a rebuild.
+    fn next_user_data(&self, instance: &Object, request: &Rebuild) -> Option<UserData> {
+        request.user_data.clone().or_else(|| match self.clear_spec(instance) {
+            Spec::Instance(spec) => Some(UserData(spec.user_data.as_deref()?.to_owned())),
+            _ => None,
+        })
     }
 
     /// Warns if an instance gets a system that is made for another hardware profile.

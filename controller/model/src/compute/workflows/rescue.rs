@@ -85,7 +85,7 @@ impl Planner<'_> {
             ssh_keys.extend(spec.ssh_keys.iter().flatten().cloned());
         }
         let name = cd_of(&image).ok_or_else(|| invalid("/image", not_an_iso(&image.urn)))?;
-        Ok(RescueSystem { image: name, login_name: login_name_of(&image), ssh_keys })
+        Ok(RescueSystem { image: name, login_name: login_name_of(&image, None), ssh_keys })
     }
 
     pub(super) fn warn_of_stop(&mut self, instance: &Urn) {

@@ -34,6 +34,18 @@ pub struct Hardware {
     /// GPUs. Given from cluster version 5 on.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub gpus: Option<Box<InstanceGpus>>,
+    /// The set of defaults for its devices; see [`Hardware::NEWEST_REVISION`]. Given from cluster version 6 on.
+    #[serde(skip_serializing_if = "is_first_revision", default)]
+    pub revision: u8,
+}
+
+impl Hardware {
+    /// The revision of new instances. Revision 1 adds multiqueue NICs, an I/O thread and free page reporting.
+    pub const NEWEST_REVISION: u8 = 1;
+}
+
+fn is_first_revision(revision: &u8) -> bool {
+    *revision == 0
 }
 
 /// A network interface of a guest.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use rempart_api::compute::{InstanceSpec, PowerState, VolumeReference};
 use rempart_api::fleet::{LastDesired, LastInstance, LastObject, LastVolume, Leftover, LeftoverPart as Part};
-use rempart_api::hardware::HardwareProfile;
+use rempart_api::hardware::{HardwareProfile, LeftoverHardware};
 use rempart_api::storage::BlockStorageSpec;
 use rempart_api::workspace::WorkspaceSpec;
 use rempart_api::{Kind, Phase, Reference, Urn, check_name};
@@ -236,14 +236,18 @@ impl Tx {
         };
         let placement = self.adopted_placement(orphan_host, last);
         let mut object = self.new_object(urn, left.uid, spec.into(), &[Phase::Pending, Phase::Creating]);
-        let profile = orphan_host.detail.report.leftover_profiles.get(&left.uid.to_string());
-        if let Some(profile) = profile.and_then(|name| HardwareProfile::named(name)) {
+        let devices = orphan_host.detail.report.leftover_hardware.get(&left.uid.to_string());
+        let LeftoverHardware { profile, revision, watchdog } = devices.copied().unwrap_or_default();
+        if profile != HardwareProfile::default() {
             object.set_profile(profile);
+        }
+        if watchdog {
+            object.add_watchdog();
         }
         if let Detail::Instance(detail) = &mut object.detail {
             detail.epoch = placement.epoch;
             detail.work.bind(placement.host, placement.epoch);
-            detail.hardware = Some(hardware);
+            detail.hardware = Some(Hardware { revision, ..hardware });
             // Keep the current generation: a host executes each generation once.
             let generation = instance.power_generation;
             detail.power = DesiredPower { on: left.running, generation, restart: false };
@@ -383,5 +387,6 @@ fn hardware(host: &str, uid: Uuid, instance: &LastInstance) -> Result<Hardware, 
         disks,
         nics: ThinVec::new(),
         gpus: instance.gpus.clone().map(Box::new),
+        revision: 0,
     })
 }

@@ -62,6 +62,7 @@ impl Tx {
                 disks: Vec::new(),
                 nics: thin_vec::ThinVec::new(),
                 gpus,
+                revision: base.revision,
             });
         }
         self.bind_devices(object, host)
