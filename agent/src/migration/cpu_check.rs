@@ -36,9 +36,14 @@ impl CpuCheck {
         }
     }
 
+    /// Returns whether the second attempt has begun.
+    pub(super) fn is_waived(&self) -> bool {
+        self.is_waived.load(Ordering::SeqCst)
+    }
+
     /// Switches the comparison off in libvirt's Prepare call, if it has been waived.
     pub(super) fn edit_prepare_call(&self, message: &mut [u8]) {
-        if !self.is_waived.load(Ordering::SeqCst) {
+        if !self.is_waived() {
             return;
         }
         for tag in message.split_mut(|byte| b"<>".contains(byte)).filter(|tag| tag.starts_with(b"cpu ")) {

@@ -93,6 +93,7 @@ impl Migrations {
         let pause_ms = self.context.settings.migration_pause_ms.unwrap_or(default_pause_ms);
         migrator.allow_pause(instance, pause_ms)?;
         let (migrator, cancelled) = (migrator.clone(), self.cancelled(migration.uid));
+        let cpu_check = link.cpu_check.clone();
         // libvirt's call blocks for the whole transfer, and this thread must stay free to take the decision.
         std::thread::Builder::new().name("migration".to_owned()).spawn(move || {
             let outcome = link.cpu_check.run(|| migrator.send(instance, &request));
@@ -101,7 +102,7 @@ impl Migrations {
         std::thread::scope(|scope| {
             let (_watching, ended) = mpsc::channel();
             let watcher = scope.spawn(move || {
-                self.supervise_transfer(instance, pause_ms, relays, meter, &cancelled, &ended)
+                self.supervise_transfer(instance, pause_ms, relays, meter, (&cancelled, &cpu_check), &ended)
             });
             match event.recv() {
                 Ok(Event::Complete(complete)) => {
@@ -177,13 +178,18 @@ impl Migrations {
         first_pause_ms: u64,
         mut relays: JoinSet<()>,
         mut meter: ProgressMeter<'_>,
-        cancelled: &Cancelled,
+        (cancelled, cpu_check): (&Cancelled, &CpuCheck),
         ended: &mpsc::Receiver<()>,
     ) -> Option<MigrationError> {
         let migrator = &self.context.migrator;
         let (mut sent_bytes, mut advanced, mut pause_ms) = (0, Instant::now(), first_pause_ms);
         let mut aborted: Option<(MigrationError, Instant)> = None;
+        let mut is_second_attempt = false;
         while ended.recv_timeout(POLL) == Err(mpsc::RecvTimeoutError::Timeout) {
+            // The second attempt starts the target's QEMU again, so it gets the whole timeout too.
+            if !is_second_attempt && cpu_check.is_waived() {
+                (is_second_attempt, advanced) = (true, Instant::now());
+            }
             let stalled = (advanced.elapsed() > STALL_TIMEOUT).then_some(MigrationError::Stalled);
             aborted = aborted.or_else(|| {
                 cancelled().then_some(MigrationError::Cancelled).or(stalled).map(|why| (why, Instant::now()))
