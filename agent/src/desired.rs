@@ -400,15 +400,11 @@ pub struct Hardware {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ignition: bool,
     /// The set of defaults for its devices.
-    #[serde(default, skip_serializing_if = "is_first_revision")]
+    #[serde(default, skip_serializing_if = "is_zero")]
     pub revision: u32,
     /// Whether the guest has a watchdog.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub watchdog: bool,
-}
-
-fn is_first_revision(revision: &u32) -> bool {
-    *revision == 0
 }
 
 /// The GPUs that a guest gets at each start.

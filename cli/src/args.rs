@@ -205,7 +205,7 @@ The instance boots its own system, unless it was stopped before the rescue or is
     Unrescue(InstanceArgs),
     /// Increase the size of a volume
     Grow(change::Grow),
-    /// Upgrade stopped instances to the newest CPU model and machine type
+    /// Upgrade stopped instances to the newest CPU model, machine type and device defaults
     #[command(
         after_help = "Example: rempart stop web-1 && rempart upgrade-hardware web-1 && rempart start web-1"
     )]

@@ -60,7 +60,8 @@ pub fn guest(
     })
 }
 
-/// Builds the description of a NIC. A hot-plugged one `is_emulated` if the running guest is, whatever `hardware` says.
+/// Builds the description of a NIC. `is_emulated` is separate from `hardware`, because a running guest may still have the NIC model of
+/// its earlier profile.
 pub(super) fn guest_nic(nic: &Nic, hardware: &Hardware, is_emulated: bool) -> GuestNic {
     let is_multiqueue = hardware.revision >= TUNED_REVISION && !is_emulated;
     GuestNic {

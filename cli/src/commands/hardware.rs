@@ -22,7 +22,8 @@ Examples:
   rempart set-hardware app-1 --watchdog on
 
 Install the drivers for the new devices first. If the guest does not boot, switch back. A running guest gets
-the devices at its next start. A Windows instance switches between windows and windows-virtio.")]
+the devices at its next start. A Windows instance switches between windows and windows-virtio, and has no
+driver for the watchdog.")]
 pub(crate) struct SetHardware {
     /// Name of the instance
     #[arg(value_parser = argument::target)]
@@ -50,7 +51,11 @@ pub(crate) async fn set(session: &Session<'_>, args: &SetHardware) -> Result<()>
         }
         Ok(())
     };
-    modify_if_different(session, &urn, change).await?;
+    modify_if_different(session, &urn, change).await.map_err(|mut failure| {
+        failure.text =
+            failure.text.replace(&format!("/extensions/{}", PROFILE.replace('/', "~1")), "--profile");
+        failure
+    })?;
     if args.restart {
         request_action(session, &urn, &InstanceAction::Restart).await?;
     }

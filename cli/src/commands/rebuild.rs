@@ -72,7 +72,7 @@ pub(crate) struct Rebuild {
     /// SSH public key that replaces the current ones: a file, or the name of a stored key; may be repeated
     #[arg(long = "ssh-key", value_name = "KEY")]
     pub(crate) ssh_keys: Vec<PathBuf>,
-    /// cloud-init user data that replaces the current one; - reads standard input
+    /// User data for cloud-init or Ignition that replaces the current one; - reads standard input
     #[arg(long, value_name = "FILE")]
     pub(crate) user_data: Option<PathBuf>,
     #[command(flatten)]

@@ -70,7 +70,12 @@ async fn guest_boots_securely_with_its_password_and_drivers_and_switches_to_virt
     run(&lab, "rescue web --image unsigned --timeout 120");
     lab.wait_for_console(&uid, "installer: waiting").await;
 
-    fails(&lab, home.path(), "set-hardware web --profile virtio -w w", "windows-virtio");
+    fails(
+        &lab,
+        home.path(),
+        "set-hardware web --profile virtio -w w",
+        "--profile: must be windows or windows-virtio",
+    );
     for line in ["set-hardware web --profile windows-virtio", "cd eject web --drivers", "unrescue web"] {
         run(&lab, &format!("{line} --timeout 120"));
     }

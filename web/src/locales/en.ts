@@ -175,7 +175,7 @@ export const en = {
     ignition: "Ignition (Fedora CoreOS, Flatcar)",
   },
   hardwareHint:
-    "Windows needs a Windows profile. Choose Compatible for another system without virtio drivers. Data volumes always use virtio.",
+    "Windows needs a Windows profile, and Fedora CoreOS and Flatcar need Ignition. Choose Compatible for another system without virtio drivers. Data volumes always use virtio.",
   failoverPriority: "Failover priority",
   failoverPriorities: { default: "default", high: "high", normal: "normal", low: "low", off: "off" },
   plannedChanges: "Planned changes",

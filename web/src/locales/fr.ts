@@ -180,7 +180,7 @@ export const fr: typeof en = {
     ignition: "Ignition (Fedora CoreOS, Flatcar)",
   },
   hardwareHint:
-    "Windows nécessite un profil Windows. Choisissez Compatible pour tout autre système sans pilotes virtio. Les volumes de données restent en virtio.",
+    "Windows nécessite un profil Windows, Fedora CoreOS et Flatcar le profil Ignition. Choisissez Compatible pour tout autre système sans pilotes virtio. Les volumes de données restent en virtio.",
   failoverPriority: "Priorité de basculement",
   failoverPriorities: { default: "par défaut", high: "haute", normal: "normale", low: "basse", off: "aucun basculement" },
   plannedChanges: "Modifications prévues",

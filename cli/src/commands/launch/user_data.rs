@@ -1,4 +1,4 @@
-//! Converts a cloud-init user data file to the text that the API stores.
+//! Converts a user data file to the text that the API stores.
 //!
 //! Encoded input (gzip, base64, or both, as Terraform's `cloudinit_config` produces) is decoded, so that it is readable in the
 //! instance's spec. If the result is too long, it is sent compressed and the guest decompresses it.
@@ -44,6 +44,12 @@ fn has_known_prefix(text: &str) -> bool {
     KNOWN_PREFIXES.iter().any(|known| prefix.to_ascii_lowercase().starts_with(known))
 }
 
+/// Returns whether user data is meant for Ignition, in which case the server checks it.
+fn is_for_ignition(text: &str) -> bool {
+    !has_known_prefix(text)
+        && (text.contains("\"ignition\"") || text.lines().any(|line| line.starts_with("variant:")))
+}
+
 pub(super) async fn read(screen: &Screen, path: &Path) -> Result<String> {
     let name = input::display_name(path);
     let bytes = input::bytes(path, MAX_FILE_BYTES).await?;
@@ -56,8 +62,7 @@ pub(super) async fn read(screen: &Screen, path: &Path) -> Result<String> {
 
 /// Returns a warning if cloud-init would ignore the user data. The guest reports that only in its own log, which few users read.
 fn cloud_init_warning(name: &str, text: &str) -> Option<String> {
-    let is_ignition = serde_json::from_str::<Value>(text).is_ok_and(|config| config["ignition"].is_object());
-    if is_ignition || text.starts_with("H4sI") {
+    if is_for_ignition(text) || text.starts_with("H4sI") {
         return None;
     }
     if !has_known_prefix(text) {
@@ -88,6 +93,13 @@ fn to_stored_text(name: &str, bytes: Vec<u8>) -> Result<String> {
     let length = text.as_ref().map_or(0, |text| text.chars().count());
     match text {
         Some(text) if length <= MAX_CHARACTERS => return Ok(text),
+        Some(text) if is_for_ignition(&text) => {
+            let why = format!(
+                "the Ignition configuration in {name} has {length} characters, at most {MAX_CHARACTERS}"
+            );
+            return Err(Failure::usage(why)
+                .next("Let the guest fetch the rest from a URL, with ignition.config.merge"));
+        }
         None if !packed => return Err(input::not_text_failure(Path::new(name))),
         _ => {}
     }
@@ -106,7 +118,8 @@ fn decode_base64(bytes: &[u8]) -> Option<Vec<u8>> {
     let plain: Vec<u8> = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes).to_vec();
     let packed: Vec<u8> = plain.into_iter().filter(|byte| !byte.is_ascii_whitespace()).collect();
     let bytes = STANDARD.decode(packed).ok()?;
-    let is_text = || input::decode(bytes.clone()).is_some_and(|text| has_known_prefix(&text));
+    let is_text =
+        || input::decode(bytes.clone()).is_some_and(|text| has_known_prefix(&text) || is_for_ignition(&text));
     (bytes.starts_with(GZIP) || is_text()).then_some(bytes)
 }
 
@@ -177,6 +190,7 @@ mod tests {
             "Content-Type: multipart/mixed\n",
             "H4sIAAAA",
             r#"{"ignition": {"version": "3.3.0"}}"#,
+            "variant: fcos\n",
         ] {
             assert_eq!(cloud_init_warning("f", valid), None, "{valid}");
         }

@@ -65,11 +65,13 @@ impl Tx {
         object.set_profile(profile);
         match old.filter(|old| old.profile() != profile) {
             Some(old) if old.profile().is_windows() != profile.is_windows() => {
-                let [emulated, virtio] = [true, false]
-                    .map(|emulated| HardwareProfile::new(old.profile().is_windows(), emulated).name());
+                let (others, last) = match old.profile().is_windows() {
+                    true => ("windows", "windows-virtio"),
+                    false => ("virtio, compatible", "ignition"),
+                };
                 let why = message!(
                     "hardware.other-platform",
-                    "must be {emulated} or {virtio} for this instance; for another profile, launch a new instance from a snapshot of this one"
+                    "must be {others} or {last} for this instance; for another profile, launch a new instance from a snapshot of this one"
                 );
                 Err(Refusal::invalid(vec![FieldError::extension(PROFILE, why)]))
             }

@@ -24,7 +24,7 @@ impl Tx {
     /// Checks the watchdog in the PUT of an instance. Returns whether an existing instance gains or loses it.
     pub(super) fn admit_watchdog(&self, object: &Object) -> Result<bool, Refusal> {
         if object.extensions.get(WATCHDOG).is_some_and(|value| value != "on" && value != "off") {
-            let why = message!("protection.invalid-value", "must be on or off");
+            let why = message!("hardware.invalid-watchdog", "must be on or off");
             return Err(Refusal::invalid(vec![FieldError::extension(WATCHDOG, why)]));
         }
         match self.state.get(&object.urn).filter(|old| old.has_watchdog() != object.has_watchdog()) {

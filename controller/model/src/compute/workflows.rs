@@ -4,6 +4,7 @@ mod cd;
 mod delete;
 mod launch;
 mod nics;
+mod profile;
 mod rebuild;
 mod rescue;
 mod restore;

@@ -37,6 +37,9 @@ export const tenant: typeof en = {
   watchdog: "Watchdog",
   watchdogHint: "Réinitialise le système invité s’il se bloque. Celui-ci doit disposer du pilote i6300esb et armer le watchdog.",
   withWatchdog: "avec watchdog",
+  noLogin: "Aucune",
+  ignitionNeedsLogin: "Ajoutez une clé SSH ou une configuration Ignition, sinon personne ne pourra se connecter.",
+  otherHardwareHint: "Choisissez Compatible pour un système sans pilotes virtio, et Ignition pour Fedora CoreOS ou Flatcar.",
   ignitionLoginHint:
     "L’utilisateur core reçoit les clés SSH. Si vous fournissez une configuration Ignition dans les données utilisateur, ajoutez-y aussi les clés.",
   ignitionUserDataHint:

@@ -166,7 +166,9 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
       ? t.passwordOrUserData
       : asksForCredentials && !hasCredentials(launch)
         ? t.nobodyCanLogIn
-        : undefined;
+        : isIgnition && needsCredentials(image) && !hasCredentials(launch) && !launch.userData
+          ? t.ignitionNeedsLogin
+          : undefined;
   const otherUsage = {
     volumes: Number(source !== "bootVolume"),
     storageGB: bootGB,
@@ -281,7 +283,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
             <TextArea
               label={t.userData}
               rows={5}
-              placeholder={isIgnition ? '{"ignition": {"version": "3.4.0"}}' : "#cloud-config"}
+              placeholder={isIgnition ? '{"ignition": {"version": "3.3.0"}}' : "#cloud-config"}
               hint={isWindows ? t.windowsUserDataHint : isIgnition ? t.ignitionUserDataHint : t.userDataHint}
               {...bind("userData")}
             />
@@ -296,7 +298,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
       </div>
       <section class="summary">
         <h2>{t.summary}</h2>
-        <Summary {...{ launch, image, bootGB, hasPassword, isWindows }} sku={selectedSku} hasDefaultGroup={catalogue.hasDefaultGroup} />
+        <Summary {...{ launch, image, bootGB, hasPassword, isWindows, isIgnition }} sku={selectedSku} hasDefaultGroup={catalogue.hasDefaultGroup} />
         <QuotaNote usage={catalogue.usage} wanted={otherUsage} />
         <Cost
           price={sum(priceOf(selectedSku, "instance"), priceOf(diskClass, "gigabyte", image ? bootGB : 0))}

@@ -30,7 +30,7 @@ import { InstanceBackups } from "./backups";
 import { Copyable, HowToConnect } from "./connect";
 import { Delete } from "./delete";
 import { Facts } from "./facts";
-import { bootsWindows, hardwareProfileOf } from "./hardware";
+import { bootsWindows, hardwareProfileOf, hasSataDisk } from "./hardware";
 import { launchNotes } from "./launch";
 import { loginName } from "./login";
 import { MaintenanceEvents } from "./maintenance";
@@ -78,7 +78,7 @@ export function InstanceDetail({ params }: { params: Params }) {
   const on = view.status?.powerState === "on";
   const manager = managerOf(view);
   const isWindows = bootsWindows(view);
-  const sataVolume = ["compatible", "windows"].includes(hardwareProfileOf(view)) ? volumeRefs[0] : undefined;
+  const sataVolume = hasSataDisk(hardwareProfileOf(view)) ? volumeRefs[0] : undefined;
   // Windows identifies a disk by its serial number alone.
   const diskPrefix = (volume: string) =>
     isWindows ? "" : `/dev/disk/by-id/${volume === sataVolume ? "ata-QEMU_HARDDISK_" : "virtio-"}`;

@@ -18,6 +18,8 @@ export function hardwareProfileOf({ extensions }: Instance): HardwareProfile {
   return profile === "compatible" || profile === "ignition" || isWindowsProfile(profile) ? profile : "virtio";
 }
 
+export const hasSataDisk = (profile: string) => profile === "compatible" || profile === "windows";
+
 export const hasWatchdog = ({ extensions }: Instance) => extensions?.[WATCHDOG] === "on";
 
 export const isWindows = (view: Instance) => isWindowsProfile(hardwareProfileOf(view));
@@ -55,13 +57,15 @@ export function ChangeHardware({ view }: { view: Instance }) {
     >
       <Select
         label={t.hardware}
-        hint={isWindows(view) ? t.windowsHardwareHint : t.hardwareHint}
+        hint={isWindows(view) ? t.windowsHardwareHint : t.otherHardwareHint}
         options={choices.map((choice) => [choice, t.hardwareProfiles[choice]] as const)}
         value={profile}
         onValue={setProfile}
       />
-      {newProfile && <p>{t.hardwareDriversHint}</p>}
-      <Checkbox label={t.watchdog} hint={t.watchdogHint} checked={watchdog} onValue={setWatchdog} />
+      {hasSataDisk(profile) !== hasSataDisk(current) && <p>{t.hardwareDriversHint}</p>}
+      {(!isWindows(view) || hasWatchdog(view)) && (
+        <Checkbox label={t.watchdog} hint={t.watchdogHint} checked={watchdog} onValue={setWatchdog} />
+      )}
       {view.status?.powerState === "on" && <p>{t.hardwareRunningHint}</p>}
     </ChangeButton>
   );

@@ -20,18 +20,20 @@ interface Props {
   bootGB: number;
   hasPassword: boolean;
   isWindows: boolean;
+  isIgnition: boolean;
   /** Whether the default security group exists, and may so have other rules than a new one. */
   hasDefaultGroup: boolean;
 }
 
-function describeLogin({ launch, image, hasPassword, isWindows }: Props): string {
+function describeLogin({ launch, image, hasPassword, isWindows, isIgnition }: Props): string {
   if (isIso(image)) return t.setByInstaller;
   if (image && isWindows) return t.setByCloudbaseInit;
   if (!image || !needsCredentials(image)) return t.ownCredentials;
+  if (isIgnition && launch.userData) return t.fromUserData;
   const keys = usableKeys(launch);
   const means = [keys > 0 && t.withKeys(keys), hasPassword && t.withPassword].filter((item) => item !== false);
-  if (means.length) return t.logInAs(loginName(image), formatList(means));
-  return hasCredentials(launch) ? t.fromUserData : t.none;
+  if (means.length) return t.logInAs(isIgnition ? "core" : loginName(image), formatList(means));
+  return hasCredentials(launch) ? t.fromUserData : t.noLogin;
 }
 
 export function Summary(props: Props) {

@@ -170,13 +170,47 @@ fn ignition_configuration_selects_its_profile_and_butane_is_refused() {
         let login_name = &world.get(&vm).annotations[rempart_api::login::ANNOTATION];
         assert_eq!([world.get(&vm).profile().name(), login_name], expected, "{user_data}");
     }
-    let body = json!({"image": "debian-12", "userData": butane});
-    assert!(world.plan(&vm, "launch", body.clone()).unwrap_err().detail.contains("Butane"));
-    world.launched("vm", json!({"userData": config}));
-    assert!(world.plan(&vm, "rebuild", body).unwrap_err().detail.contains("Butane"));
-    assert!(world.plan(&vm, "rebuild", json!({})).unwrap().warnings.is_empty());
-    let warnings = world.plan(&vm, "rebuild", json!({"userData": "#cloud-config"})).unwrap().warnings;
-    assert!(format!("{warnings:?}").contains("switch to virtio"), "{warnings:?}");
+    assert!(world.plan(&vm, "launch", json!({"image": "debian-12", "userData": butane})).is_err());
+    let mut ignition = world.clone();
+    ignition.launched("vm", json!({"userData": config}));
+    for (user_data, expected) in [
+        (butane, "butane FILE"),
+        ("variant: flatcar # mine", "butane FILE"),
+        ("{\"ignition\": {\n", "line 2"),
+        ("\n", "plain JSON"),
+        ("passwd:\n  users: []", "plain JSON"),
+        (r#"{"variant": "fcos"}"#, "ignition.version"),
+    ] {
+        let launch = json!({"image": "debian-12", "hardwareProfile": "ignition", "userData": user_data});
+        for refusal in
+            [world.plan(&vm, "launch", launch), ignition.plan(&vm, "rebuild", json!({"userData": user_data}))]
+        {
+            assert!(refusal.unwrap_err().detail.contains(expected), "{user_data}");
+        }
+    }
+}
+
+#[test]
+fn rebuild_switches_between_cloud_init_and_ignition() {
+    let (mut world, vm) = (World::for_workflows(), instance("vm"));
+    world.join("h1", "a", migrating_host());
+    world.launched("vm", json!({}));
+    assert!(world.plan(&vm, "rebuild", json!({"userData": "variant: fcos"})).is_err());
+    for (body, profile, login_name, warning) in [
+        (json!({"userData": r#"{"ignition": {"version": "3.3.0"}}"#}), "ignition", "core", "[]"),
+        (json!({}), "ignition", "core", "[]"),
+        (json!({"image": "debian-12"}), "ignition", "core", "also pass user data"),
+        (json!({"userData": "#cloud-config"}), "ignition", "core", "Fedora CoreOS does not boot"),
+        (json!({"image": "debian-12", "userData": "#cloud-config"}), "virtio", "debian", "[]"),
+    ] {
+        let warnings = format!("{:?}", world.plan(&vm, "rebuild", body.clone()).unwrap().warnings);
+        assert!(warnings.contains(warning), "{body}: {warnings}");
+        world.workflow(&vm, "rebuild", body.clone()).unwrap();
+        world.converge();
+        let found =
+            [world.get(&vm).profile().name(), &world.get(&vm).annotations[rempart_api::login::ANNOTATION]];
+        assert_eq!(found, [profile, login_name], "{body}");
+    }
 }
 
 #[test]
@@ -208,5 +242,7 @@ fn windows_gets_drivers_and_time_to_shut_down_and_keeps_its_platform() {
     world.workflow(&vm, "rebuild", json!({})).unwrap();
     world.converge();
     assert!(world.detail(&vm).reinitialized.is_some(), "the new system gets another password");
-    assert!(set(&mut compatible().0, "windows").unwrap_err().detail.contains("compatible or virtio"));
+    assert!(
+        set(&mut compatible().0, "windows").unwrap_err().detail.contains("virtio, compatible or ignition")
+    );
 }

@@ -162,6 +162,8 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
         let sku = self.sku(instance, Kind::InstanceSku, "/sku", request.sku.as_deref())?;
         let keys = self.ssh_keys(instance, &request.ssh_keys, &request.ssh_key_names)?;
         let BootSource { mut volumes, login_name, cd, profile } = self.boot_source(instance, request)?;
+        let is_windows_source =
+            profile.as_deref().and_then(HardwareProfile::named).is_some_and(HardwareProfile::is_windows);
         let profile = profile.or_else(|| {
             let is_known = self.state().core().version >= ClusterVersion::WITH_HARDWARE_PROFILES;
             Some(ignition::profile_for(request.user_data.as_ref()).filter(|_| is_known)?.name().to_owned())
@@ -173,7 +175,9 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
             self.state().check_version(ClusterVersion::WITH_HARDWARE_PROFILES)?;
         }
         let chosen = profile.as_deref().and_then(HardwareProfile::named).unwrap_or_default();
-        ignition::check_user_data(chosen, request.user_data.as_ref())?;
+        if !exists {
+            self.check_profile(request, chosen, is_windows_source)?;
+        }
         let needs_drivers = !exists && chosen.is_windows() && (chosen.has_emulated_devices() || cd.is_some());
         let drivers = needs_drivers.then(|| self.default_driver_cd(instance)).flatten();
         self.add_data_volumes(instance, request, &mut volumes)?;

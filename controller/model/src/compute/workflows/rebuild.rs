@@ -4,17 +4,14 @@ use std::sync::Arc;
 
 use rempart_api::cd::CD;
 use rempart_api::compute::InstanceSpec;
-use rempart_api::hardware::{HardwareProfile, IMAGE_PROFILE};
 use rempart_api::settings::is_creation_only;
 use rempart_api::workflow::{
-    ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION, REPLACES_ANNOTATION, Rebuild, Resize, UserData,
-    predecessors,
+    ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION, REPLACES_ANNOTATION, Rebuild, Resize, predecessors,
 };
 use rempart_api::{Kind, Reference, Urn, login};
 
 use super::cd::cd_of;
 use super::launch::login_name_of;
-use crate::compute::ignition;
 use crate::core::capacity::requirements;
 use crate::core::command::{BatchStep, PutCommand};
 use crate::core::conflicts::{Activity, Decision, Operation};
@@ -78,13 +75,16 @@ impl Plan<Rebuild, InstanceSpec> for Planner<'_> {
             }
         };
         let volume = self.create_boot_volume(&instance, &old, &image)?;
-        let proposed = image.annotations.get(IMAGE_PROFILE).and_then(|name| HardwareProfile::named(name));
-        let proposed =
-            proposed.or_else(|| ignition::profile_for(self.next_user_data(&instance, request).as_ref()));
-        ignition::check_user_data(instance.profile(), request.user_data.as_ref())?;
-        let login_name = request.image.as_ref().map(|_| login_name_of(&image, proposed));
+        let profile = self.fit_profile(&instance, request, &image)?;
+        let changes_system = request.image.is_some() || profile != instance.profile();
+        let login_name = changes_system.then(|| login_name_of(&image, Some(profile)));
         self.update_first_boot_data(&instance, request, login_name)?;
-        self.warn_of_other_profile(&instance, proposed.unwrap_or_default());
+        if matches!(&old.detail, Detail::Volume(volume) if volume.has_tpm) {
+            self.warn(message!(
+                "tpm.rebuilt",
+                "the new boot volume gets an empty TPM, so data volumes with BitLocker will need their recovery keys"
+            ));
+        }
         if let Some(value) = cd_of(&image) {
             self.attach_cd(urn, CD, value)?;
             self.warn(message!(
@@ -129,33 +129,6 @@ impl Planner<'_> {
             .filter_map(|uid| self.state().by_uid(*uid))
             .map(|volume| volume.urn.clone())
             .collect()
-    }
-
-    /// Returns the user data, in clear text, that an instance has after a rebuild.
-    fn next_user_data(&self, instance: &Object, request: &Rebuild) -> Option<UserData> {
-        request.user_data.clone().or_else(|| match self.clear_spec(instance) {
-            Spec::Instance(spec) => Some(UserData(spec.user_data.as_deref()?.to_owned())),
-            _ => None,
-        })
-    }
-
-    /// Warns if an instance gets a system that is made for another hardware profile.
-    pub(super) fn warn_of_other_profile(&mut self, instance: &Object, needed: HardwareProfile) {
-        if instance.profile().is_windows() != needed.is_windows() {
-            self.warn(message!(
-                "hardware.kept-platform",
-                "the instance keeps the hardware profile {}; if the new system needs {}, launch a new instance instead",
-                instance.profile().name(),
-                needed.name()
-            ));
-        } else if instance.profile() != needed {
-            self.warn(message!(
-                "hardware.other-profile",
-                "the instance keeps the hardware profile {}; if the new system does not boot, switch to {}",
-                instance.profile().name(),
-                needed.name()
-            ));
-        }
     }
 
     /// Adds a step that needs the guest to be off.

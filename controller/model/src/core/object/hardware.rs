@@ -35,7 +35,7 @@ pub struct Hardware {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub gpus: Option<Box<InstanceGpus>>,
     /// The set of defaults for its devices; see [`Hardware::NEWEST_REVISION`]. Given from cluster version 6 on.
-    #[serde(skip_serializing_if = "is_first_revision", default)]
+    #[serde(skip_serializing_if = "is_zero", default)]
     pub revision: u8,
 }
 
@@ -44,7 +44,7 @@ impl Hardware {
     pub const NEWEST_REVISION: u8 = 1;
 }
 
-fn is_first_revision(revision: &u8) -> bool {
+fn is_zero(revision: &u8) -> bool {
     *revision == 0
 }
 

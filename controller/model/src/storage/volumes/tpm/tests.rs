@@ -34,6 +34,14 @@ fn copies_inherit_the_tpm_that_existed_unless_they_decline_it() {
     world.send_report("h1", reports);
     snapshot_and_back_up(&mut world, "after");
     assert_eq!(world.status(&volume("vm-boot"))["tpm"], true, "a report without the TPM does not clear it");
+    for (name, workflow, body, expected) in [
+        ("vm", "rebuild", json!({}), "an empty TPM"),
+        ("copy", "launch", json!({"snapshot": "after", "hardwareProfile": "virtio"}), "neither a TPM"),
+        ("copy", "launch", json!({"snapshot": "after", "watchdog": true}), "no driver"),
+    ] {
+        let warnings = format!("{:?}", world.plan(&instance(name), workflow, body).unwrap().warnings);
+        assert!(warnings.contains(expected), "{warnings}");
+    }
 
     for source in ["snapshot", "backup"] {
         for (name, new_tpm, inherits) in
