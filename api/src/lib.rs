@@ -34,6 +34,7 @@ pub mod fleet_network;
 pub mod gpu;
 pub mod hardware;
 pub mod identity;
+pub mod ignition;
 pub mod image;
 pub mod inference;
 pub mod installation;

@@ -58,6 +58,15 @@ impl ControlLink {
     }
 }
 
+/// A live transfer, as its supervisor sees it.
+struct Transfer {
+    instance: Uuid,
+    first_pause_ms: u64,
+    relays: JoinSet<()>,
+    cancelled: Cancelled,
+    cpu_check: CpuCheck,
+}
+
 impl Migrations {
     pub(super) fn send_guest(
         self: &Arc<Self>,
@@ -93,7 +102,13 @@ impl Migrations {
         let pause_ms = self.context.settings.migration_pause_ms.unwrap_or(default_pause_ms);
         migrator.allow_pause(instance, pause_ms)?;
         let (migrator, cancelled) = (migrator.clone(), self.cancelled(migration.uid));
-        let cpu_check = link.cpu_check.clone();
+        let transfer = Transfer {
+            instance,
+            first_pause_ms: pause_ms,
+            relays,
+            cancelled,
+            cpu_check: link.cpu_check.clone(),
+        };
         // libvirt's call blocks for the whole transfer, and this thread must stay free to take the decision.
         std::thread::Builder::new().name("migration".to_owned()).spawn(move || {
             let outcome = link.cpu_check.run(|| migrator.send(instance, &request));
@@ -101,9 +116,7 @@ impl Migrations {
         })?;
         std::thread::scope(|scope| {
             let (_watching, ended) = mpsc::channel();
-            let watcher = scope.spawn(move || {
-                self.supervise_transfer(instance, pause_ms, relays, meter, (&cancelled, &cpu_check), &ended)
-            });
+            let watcher = scope.spawn(move || self.supervise_transfer(transfer, meter, &ended));
             match event.recv() {
                 Ok(Event::Complete(complete)) => {
                     // The target has the complete state, and the relay withholds that reply from libvirtd. If libvirtd has stopped
@@ -174,13 +187,11 @@ impl Migrations {
     /// Reports progress, lengthens the allowed pause, and aborts a transfer that is cancelled or stalled. Returns the reason for that.
     fn supervise_transfer(
         &self,
-        instance: Uuid,
-        first_pause_ms: u64,
-        mut relays: JoinSet<()>,
+        transfer: Transfer,
         mut meter: ProgressMeter<'_>,
-        (cancelled, cpu_check): (&Cancelled, &CpuCheck),
         ended: &mpsc::Receiver<()>,
     ) -> Option<MigrationError> {
+        let Transfer { instance, first_pause_ms, mut relays, cancelled, cpu_check } = transfer;
         let migrator = &self.context.migrator;
         let (mut sent_bytes, mut advanced, mut pause_ms) = (0, Instant::now(), first_pause_ms);
         let mut aborted: Option<(MigrationError, Instant)> = None;

@@ -51,11 +51,7 @@ pub(crate) async fn set(session: &Session<'_>, args: &SetHardware) -> Result<()>
         }
         Ok(())
     };
-    modify_if_different(session, &urn, change).await.map_err(|mut failure| {
-        failure.text =
-            failure.text.replace(&format!("/extensions/{}", PROFILE.replace('/', "~1")), "--profile");
-        failure
-    })?;
+    modify_if_different(session, &urn, change).await?;
     if args.restart {
         request_action(session, &urn, &InstanceAction::Restart).await?;
     }

@@ -19,6 +19,17 @@ pub(crate) fn without_milliseconds(text: &str) -> Option<String> {
 /// Returns the argument of `command` that sets the field at a JSON Pointer, or else the name of a field of the spec.
 fn field_name(pointer: &str, command: &clap::Command) -> Option<String> {
     let path = pointer.strip_prefix('/').filter(|_| !DOCUMENT_COMMANDS.contains(&command.get_name()))?;
+    if let Some(extension) = path.strip_prefix("extensions/") {
+        // An option is named after the end of its extension, as `--profile` is after `rempart.compute/hardware-profile`.
+        let sets = |option: &&str| {
+            extension.strip_suffix(option).is_some_and(|rest| rest.ends_with('-') || rest.ends_with("~1"))
+        };
+        return command
+            .get_arguments()
+            .filter_map(clap::Arg::get_long)
+            .find(sets)
+            .map(|option| format!("--{option}"));
+    }
     let is_in_resource = ["spec/", "metadata/"].iter().any(|section| path.starts_with(section));
     // Any other word with several segments is the path of a file.
     let fields: Vec<&str> = path.split('/').filter(|segment| segment.parse::<usize>().is_err()).collect();

@@ -9,6 +9,7 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use flate2::read::MultiGzDecoder;
+use rempart_api::ignition::is_for_ignition;
 use serde_json::Value;
 
 use crate::commands::apply::documents;
@@ -42,12 +43,6 @@ const KNOWN_PREFIXES: [&str; 11] = [
 fn has_known_prefix(text: &str) -> bool {
     let prefix: String = text.trim_start().chars().take(20).collect();
     KNOWN_PREFIXES.iter().any(|known| prefix.to_ascii_lowercase().starts_with(known))
-}
-
-/// Returns whether user data is meant for Ignition, in which case the server checks it.
-fn is_for_ignition(text: &str) -> bool {
-    !has_known_prefix(text)
-        && (text.contains("\"ignition\"") || text.lines().any(|line| line.starts_with("variant:")))
 }
 
 pub(super) async fn read(screen: &Screen, path: &Path) -> Result<String> {
@@ -196,6 +191,8 @@ mod tests {
         }
         for (bad, expected) in [
             ("", "starts with"),
+            ("variant: openshift\n", "starts with"),
+            ("name: \"ignition\"\n", "starts with"),
             ("hostname: x\n", "starts with \"hostname: x\""),
             ("# cloud-config\nhostname: x\n", "starts with \"# cloud-config\""),
             ("#cloud-config\nhostname: x\n  a: : b\n", "cannot parse f"),

@@ -42,5 +42,7 @@ fn only_the_notation_of_the_api_is_replaced() {
         "--target: image \"i\" in t at 2027-01-01T00:00:00Z (--size-gb, sku) /tmp/target:\n  See: rempart get image {image}"
     );
     assert_eq!(for_command(&message, &command), expected);
+    assert_eq!(for_command("/extensions/a~1b-target: no", &command), "--target: no");
+    assert_eq!(for_command("/extensions/a~1retarget: no", &command), "/extensions/a~1retarget: no");
     assert_eq!(for_command("/spec/zone: no", &clap::Command::new("apply")), "/spec/zone: no");
 }

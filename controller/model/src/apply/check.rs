@@ -104,7 +104,15 @@ impl Tx {
                 || *key == SMTP && has_smtp
                 || *key == DELETION_PROTECTION && self.can_be_protected(urn.kind())
         };
-        self.check_protection_value(put, &mut faults);
+        for key in put.extensions.keys().filter(|key| !operators && is_known(key)) {
+            let is_switch = [DELETION_PROTECTION, WATCHDOG].contains(&key.as_str());
+            if is_switch && !["on", "off"].contains(&put.extensions[key].as_str()) {
+                faults.push(FieldError::extension(
+                    key,
+                    message!("protection.invalid-value", "must be on or off"),
+                ));
+            }
+        }
         self.check_guest_identity(put, old, &mut faults);
         for start in starts {
             let is_new = |old: &&Object| {

@@ -2,12 +2,12 @@
 //!
 //! Only requests pass these guards. The deletion of a whole tenant does not, so no tenant can prevent it.
 
-use rempart_api::protection::{self, DELETION_PROTECTION, ON};
+use rempart_api::protection;
 use rempart_api::{Kind, Urn};
 
 use crate::core::answer::Outcome;
 use crate::core::command::{Command, DeleteCommand, PutCommand};
-use crate::core::refusal::{FieldError, Refusal};
+use crate::core::refusal::Refusal;
 use crate::core::spec::references::ResolvedReference;
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
@@ -22,16 +22,6 @@ impl Tx {
 
     pub(super) fn can_be_protected(&self, kind: Kind) -> bool {
         protection::KINDS.contains(&kind) && self.state.core.version >= ClusterVersion::WITH_WORKFLOWS
-    }
-
-    pub(super) fn check_protection_value(&self, put: &PutCommand, faults: &mut Vec<FieldError>) {
-        let value = put.extensions.get(DELETION_PROTECTION).filter(|_| self.can_be_protected(put.urn.kind()));
-        if value.is_some_and(|value| value != ON && value != "off") {
-            faults.push(FieldError::extension(
-                DELETION_PROTECTION,
-                message!("protection.invalid-value", "must be on or off"),
-            ));
-        }
     }
 
     /// Refuses a request that would change a part of a managed service.

@@ -1,6 +1,7 @@
-//! Recognises and checks the user data of Fedora CoreOS and Flatcar. Only workflows can do that, because user data is sealed in the log.
+//! Checks the user data of Fedora CoreOS and Flatcar. Only workflows can do that, because user data is sealed in the log.
 
 use rempart_api::hardware::HardwareProfile;
+use rempart_api::ignition::{is_butane, is_for_cloud_init, is_for_ignition, without_bom};
 use rempart_api::workflow::UserData;
 use serde_json::Value;
 
@@ -10,9 +11,7 @@ use crate::core::refusal::Refusal;
 
 /// Returns the profile `ignition` for user data that is meant for Ignition, even if it is invalid.
 pub(super) fn profile_for(user_data: Option<&UserData>) -> Option<HardwareProfile> {
-    let text = text_of(user_data);
-    let is_config = text.trim_start().starts_with('{') && text.contains("\"ignition\"");
-    (is_config || is_butane(text)).then_some(HardwareProfile::Ignition)
+    is_for_ignition(text_of(user_data)).then_some(HardwareProfile::Ignition)
 }
 
 impl Planner<'_> {
@@ -49,15 +48,5 @@ impl Planner<'_> {
 }
 
 fn text_of(user_data: Option<&UserData>) -> &str {
-    user_data.map_or("", |data| data.0.trim_start_matches('\u{feff}'))
-}
-
-fn is_for_cloud_init(text: &str) -> bool {
-    text.starts_with("#!") || text.starts_with("#cloud-config")
-}
-
-fn is_butane(text: &str) -> bool {
-    let mut variants = text.lines().filter_map(|line| line.strip_prefix("variant:"));
-    // A script or a cloud-config document may contain a Butane file as data.
-    !is_for_cloud_init(text) && variants.any(|name| name.contains("fcos") || name.contains("flatcar"))
+    user_data.map_or("", |data| without_bom(&data.0))
 }

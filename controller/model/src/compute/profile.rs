@@ -33,11 +33,19 @@ impl Object {
         HardwareProfile::of(&self.extensions)
     }
 
-    pub(crate) fn set_profile(&mut self, profile: HardwareProfile) {
+    pub(crate) fn set_extension(&mut self, key: &str, value: &str) {
         let mut extensions = (*self.extensions).clone();
-        extensions.insert(PROFILE.to_owned(), profile.name().to_owned());
+        extensions.insert(key.to_owned(), value.to_owned());
         self.extensions = extensions.into();
     }
+}
+
+/// Returns the names of the profiles that pass `test`: all but the last as a list, and the last.
+fn profile_names(test: impl Fn(&HardwareProfile) -> bool) -> (String, &'static str) {
+    let mut names: Vec<&str> =
+        HardwareProfile::ALL.iter().filter(|one| test(one)).map(|one| one.name()).collect();
+    let last = names.pop().unwrap_or_default();
+    (names.join(", "), last)
 }
 
 impl Tx {
@@ -56,19 +64,17 @@ impl Tx {
         };
         let Some(name) = object.extensions.get(PROFILE).cloned().or_else(implied) else { return Ok(false) };
         let profile = HardwareProfile::named(&name).ok_or_else(|| {
+            let (others, last) = profile_names(|_| true);
             let why = message!(
-                "hardware.unknown-profile",
-                "must be virtio, compatible, windows, windows-virtio or ignition; the request or its image names {name}"
+                "hardware.no-such-profile",
+                "must be {others} or {last}; the request or its image names {name}"
             );
             Refusal::invalid(vec![FieldError::extension(PROFILE, why)])
         })?;
-        object.set_profile(profile);
+        object.set_extension(PROFILE, profile.name());
         match old.filter(|old| old.profile() != profile) {
             Some(old) if old.profile().is_windows() != profile.is_windows() => {
-                let (others, last) = match old.profile().is_windows() {
-                    true => ("windows", "windows-virtio"),
-                    false => ("virtio, compatible", "ignition"),
-                };
+                let (others, last) = profile_names(|one| one.is_windows() == old.profile().is_windows());
                 let why = message!(
                     "hardware.other-platform",
                     "must be {others} or {last} for this instance; for another profile, launch a new instance from a snapshot of this one"

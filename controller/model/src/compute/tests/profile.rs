@@ -214,6 +214,30 @@ fn rebuild_switches_between_cloud_init_and_ignition() {
 }
 
 #[test]
+fn backup_keeps_ignition_and_the_watchdog_across_a_rebuild() {
+    let (mut world, vm, backup) = (World::for_workflows(), instance("vm"), in_workspace(Kind::Backup, "b"));
+    world.join("h1", "a", migrating_host());
+    world.launched("vm", json!({"userData": r#"{"ignition": {"version": "3.3.0"}}"#, "watchdog": true}));
+    world.created(&backup, json!({"instanceRef": "vm"}));
+    world.converge();
+    world.back_up(&backup, BackupEvent::Stored(1));
+    world.workflow(&vm, "rebuild", json!({"image": "debian-12", "userData": "#cloud-config"})).unwrap();
+    world.converge();
+    let warnings = world.plan(&vm, "restore", json!({"backup": "b", "inPlace": true})).unwrap().warnings;
+    assert!(format!("{warnings:?}").contains("switch to ignition"), "{warnings:?}");
+    world.workflow(&instance("new"), "restore", json!({"backup": "b"})).unwrap();
+    let restored = world.get(&instance("new"));
+    assert_eq!((restored.profile(), restored.has_watchdog()), (HardwareProfile::Ignition, true));
+}
+
+#[test]
+fn login_name_is_that_of_ignition_only_with_its_profile() {
+    let mut world = compatible().0;
+    world.launched("other", json!({"userData": r#"{"ignition": {"version": "3.3.0"}}"#}));
+    assert_eq!(world.get(&instance("other")).annotations[rempart_api::login::ANNOTATION], "debian");
+}
+
+#[test]
 fn windows_gets_drivers_and_time_to_shut_down_and_keeps_its_platform() {
     let (mut world, vm) = (World::for_workflows(), instance("vm"));
     world.join("h1", "a", migrating_host());

@@ -1,6 +1,7 @@
 //! The `launch` workflow: an instance with its volumes, NIC and public IP.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use rempart_api::backup::RESTORED_FROM;
 use rempart_api::cd::{CD, DRIVER_CD};
@@ -120,9 +121,10 @@ pub(super) fn asks_for_nic(options: &NetworkOptions) -> Result<bool, Refusal> {
 struct BootSource {
     /// The boot volume first.
     volumes: Vec<Urn>,
+    /// The image, if the source is one.
+    image: Option<Arc<Object>>,
+    /// The login name of any other source. That of an image depends on the instance's profile.
     login_name: Option<String>,
-    /// The ISO image to install from.
-    cd: Option<String>,
     /// The hardware profile that the system needs.
     profile: Option<String>,
 }
@@ -161,13 +163,16 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
         }
         let sku = self.sku(instance, Kind::InstanceSku, "/sku", request.sku.as_deref())?;
         let keys = self.ssh_keys(instance, &request.ssh_keys, &request.ssh_key_names)?;
-        let BootSource { mut volumes, login_name, cd, profile } = self.boot_source(instance, request)?;
+        let BootSource { mut volumes, image, login_name, profile } = self.boot_source(instance, request)?;
         let is_windows_source =
             profile.as_deref().and_then(HardwareProfile::named).is_some_and(HardwareProfile::is_windows);
         let profile = profile.or_else(|| {
             let is_known = self.state().core().version >= ClusterVersion::WITH_HARDWARE_PROFILES;
             Some(ignition::profile_for(request.user_data.as_ref()).filter(|_| is_known)?.name().to_owned())
         });
+        let wanted = request.hardware_profile.or_else(|| HardwareProfile::named(profile.as_deref()?));
+        let login_name = image.as_deref().map(|image| login_name_of(image, wanted)).or(login_name);
+        let cd = image.as_deref().and_then(cd_of);
         // A repeated launch keeps a profile that was changed since, unless it names one.
         let profile =
             request.hardware_profile.map(|chosen| chosen.name().to_owned()).or(profile.filter(|_| !exists));
@@ -240,20 +245,14 @@ impl Planner<'_> {
         let sku = request.volume_sku.as_deref();
         let sku =
             sku.map(|name| self.sku(instance, Kind::StorageSku, "/volumeSku", Some(name))).transpose()?;
-        let mut cd = None;
+        let mut source_image = None;
         let profile;
         let (mut puts, login_name) =
             match (&request.image, &request.boot_volume, &request.snapshot, &request.backup) {
                 (Some(name), None, None, None) => {
                     let image = self.image(instance, name)?;
-                    (cd, profile) = (cd_of(&image), image.annotations.get(IMAGE_PROFILE).cloned());
-                    let chosen = request
-                        .hardware_profile
-                        .or_else(|| ignition::profile_for(request.user_data.as_ref()));
-                    (
-                        vec![self.boot_volume_for(instance, request, &image)?],
-                        Some(login_name_of(&image, chosen)),
-                    )
+                    profile = image.annotations.get(IMAGE_PROFILE).cloned();
+                    (vec![self.boot_volume_for(instance, request, source_image.insert(image))?], None)
                 }
                 (None, Some(name), None, None) => {
                     if request.size_gb.is_some() {
@@ -269,8 +268,8 @@ impl Planner<'_> {
                     self.reuse(&volume);
                     return Ok(BootSource {
                         volumes: vec![volume.urn.clone()],
+                        image: None,
                         login_name: self.login_name_in(&volume),
-                        cd,
                         profile: None,
                     });
                 }
@@ -324,14 +323,14 @@ impl Planner<'_> {
                 );
                 return Err(invalid("/sizeGB", why));
             }
-            std::sync::Arc::make_mut(boot).size_gb = size_gb;
+            Arc::make_mut(boot).size_gb = size_gb;
         }
         if let Some(boot) = puts.first_mut().filter(|_| request.new_tpm) {
             boot.extensions.insert(tpm::TPM_STATE.to_owned(), tpm::NEW.to_owned());
         }
         let volumes = puts.iter().map(|put| put.urn.clone()).collect();
         puts.into_iter().try_for_each(|put| self.add(put, Some(instance), request))?;
-        Ok(BootSource { volumes, login_name, cd, profile })
+        Ok(BootSource { volumes, image: source_image, login_name, profile })
     }
 
     /// Returns the command that creates the boot volume for an image.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use rempart_api::compute::{InstanceSpec, PowerState, VolumeReference};
 use rempart_api::fleet::{LastDesired, LastInstance, LastObject, LastVolume, Leftover, LeftoverPart as Part};
-use rempart_api::hardware::{HardwareProfile, LeftoverHardware};
+use rempart_api::hardware::{HardwareProfile, LeftoverHardware, PROFILE, WATCHDOG};
 use rempart_api::storage::BlockStorageSpec;
 use rempart_api::workspace::WorkspaceSpec;
 use rempart_api::{Kind, Phase, Reference, Urn, check_name};
@@ -239,10 +239,10 @@ impl Tx {
         let devices = orphan_host.detail.report.leftover_hardware.get(&left.uid.to_string());
         let LeftoverHardware { profile, revision, watchdog } = devices.copied().unwrap_or_default();
         if profile != HardwareProfile::default() {
-            object.set_profile(profile);
+            object.set_extension(PROFILE, profile.name());
         }
         if watchdog {
-            object.add_watchdog();
+            object.set_extension(WATCHDOG, "on");
         }
         if let Detail::Instance(detail) = &mut object.detail {
             detail.epoch = placement.epoch;

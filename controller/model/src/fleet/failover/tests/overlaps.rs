@@ -1,5 +1,6 @@
 //! A host that fails during other operations on its instance.
 
+use rempart_api::hardware::{HardwareProfile, PROFILE, WATCHDOG};
 use rempart_api::migration::{DrainFallback, MigrationOutcome, MigrationPhase};
 
 use super::*;
@@ -50,6 +51,17 @@ fn pending_changes_complete_on_the_new_host() {
             "operation {position}"
         );
     }
+}
+
+#[test]
+fn new_host_gets_the_profile_and_the_watchdog() {
+    let mut world = World::for_failover(2);
+    let hardware = [(PROFILE, "ignition"), (WATCHDOG, "on")].map(|(key, value)| (key.into(), value.into()));
+    world.edit(&vm(), |put| put.extensions.extend(hardware)).unwrap();
+    fail_over(&mut world);
+    let mut desired = world.state.on_host("h2").filter_map(|object| world.state.desired(object));
+    assert!(desired.any(|object| matches!(object,
+        crate::DesiredObject::Instance(instance) if instance.profile == HardwareProfile::Ignition && instance.watchdog)));
 }
 
 #[test]
