@@ -405,6 +405,9 @@ pub struct Hardware {
     /// Whether the guest has a watchdog.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub watchdog: bool,
+    /// The UUID that the guest sees instead of the instance's uid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub smbios_uuid: Option<Uuid>,
 }
 
 /// The GPUs that a guest gets at each start.

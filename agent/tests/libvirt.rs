@@ -89,6 +89,7 @@ impl Fixture {
             emulated_devices: false,
             is_tuned: true,
             watchdog: true,
+            smbios_uuid: Some(uuid::Uuid::from_u128(1)),
             windows: false,
             is_rescue: false,
             seed: files.join("seed.img"),

@@ -1,7 +1,8 @@
-//! Hardware profiles and the watchdog, which choose the virtual devices of an instance. They need cluster version 6.
+//! The extensions that choose the virtual hardware of an instance. They need cluster version 6.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use crate::StringMap;
 
@@ -18,6 +19,16 @@ pub const WATCHDOG: &str = "rempart.compute/watchdog";
 /// Returns whether an instance with these extensions has a watchdog.
 pub fn has_watchdog(extensions: &StringMap) -> bool {
     extensions.get(WATCHDOG).is_some_and(|value| value == "on")
+}
+
+/// Extension of an instance: the UUID that its guest reads from SMBIOS, instead of the instance's uid. It is set at creation, and a PUT
+/// that omits it keeps it.
+pub const SMBIOS_UUID: &str = "rempart.compute/smbios-uuid";
+
+/// Returns the [`SMBIOS_UUID`] in these extensions, unless it is nil or not in lower-case, hyphenated form.
+pub fn smbios_uuid(extensions: &StringMap) -> Option<Uuid> {
+    let text = extensions.get(SMBIOS_UUID)?;
+    Uuid::try_parse(text).ok().filter(|uuid| !uuid.is_nil() && uuid.to_string() == *text)
 }
 
 /// A set of virtual devices.
@@ -95,6 +106,10 @@ pub struct LeftoverHardware {
     pub revision: u8,
     /// Whether it has a watchdog.
     pub watchdog: bool,
+    /// The SMBIOS UUID, if that is not its uid.
+    #[serde(rename = "smbiosUuid", default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub smbios_uuid: Option<Uuid>,
 }
 
 /// The response to `GET /providers/rempart.console/v1/{path of the instance}/guest/password`.

@@ -5,7 +5,7 @@
 use rempart_api::cd::{CD, DRIVER_CD};
 use rempart_api::client::Client;
 use rempart_api::failover::FAILOVER;
-use rempart_api::hardware::{PROFILE, WATCHDOG};
+use rempart_api::hardware::{PROFILE, SMBIOS_UUID, WATCHDOG};
 use rempart_api::workflow::ChangeAction;
 use rempart_api::{Kind, ResourceView, settings};
 use serde_json::Value as Json;
@@ -33,7 +33,7 @@ pub fn changes(resource: &Resource, prior: &Object, mut planned: Json) -> Json {
 }
 
 /// The extensions that a configuration manages only if it names them.
-const OPTIONAL_EXTENSIONS: [&str; 5] = [FAILOVER, CD, DRIVER_CD, PROFILE, WATCHDOG];
+const OPTIONAL_EXTENSIONS: [&str; 6] = [FAILOVER, CD, DRIVER_CD, PROFILE, WATCHDOG, SMBIOS_UUID];
 
 /// Hides an optional extension that was set outside the state `known`, so that no plan removes it.
 pub fn hide_unmanaged(known: &Object, view: &mut ResourceView) {

@@ -118,6 +118,7 @@ fn hardware(hardware: &Hardware) -> wire::Hardware {
         ignition: hardware.ignition,
         revision: hardware.revision,
         watchdog: hardware.watchdog,
+        smbios_uuid: hardware.smbios_uuid.map(|uuid| uuid.to_string()),
         gpus: hardware.gpus.clone().map(|gpus| wire::GuestGpus { model: gpus.model, count: gpus.count }),
     }
 }

@@ -380,6 +380,7 @@ fn hardware(message: wire::Hardware) -> Result<Hardware, String> {
         ignition: message.ignition,
         revision: message.revision,
         watchdog: message.watchdog,
+        smbios_uuid: message.smbios_uuid.as_deref().map(uid).transpose()?,
     };
     let mut slots: Vec<u32> = hardware.disks.iter().map(|disk| disk.slot).collect();
     slots.extend(hardware.nics.iter().map(|nic| nic.slot));

@@ -54,6 +54,7 @@ pub fn guest(
         windows: hardware.windows && instance.rescue.is_none(),
         is_tuned: hardware.revision >= TUNED_REVISION,
         watchdog: hardware.watchdog,
+        smbios_uuid: hardware.smbios_uuid,
         is_rescue: instance.rescue.is_some(),
         seed: data.seed_file(instance.uid),
         run_dir: data.run_dir(instance.uid),

@@ -65,6 +65,7 @@ pub(crate) fn instance() -> Instance {
             ignition: false,
             revision: 0,
             watchdog: false,
+            smbios_uuid: None,
             windows: false,
             machine: "pc-q35-7.2".into(),
             cpu_model: "Nehalem".into(),

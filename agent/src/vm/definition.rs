@@ -25,6 +25,7 @@ use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+mod arguments;
 mod attached;
 mod cd_drives;
 mod devices;
@@ -195,7 +196,7 @@ pub fn write(guest: &Guest, facts: &DefinitionFacts) -> Result<String, Definitio
             suspend_to_disk: Enabled { enabled: "no" },
         },
         devices: devices(guest)?,
-        qemu_arguments: gpus::firmware_arguments(guest),
+        qemu_arguments: arguments::of(guest),
     };
     print(&document)
 }

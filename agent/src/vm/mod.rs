@@ -252,6 +252,8 @@ pub struct Guest {
     pub is_tuned: bool,
     /// Whether it has a watchdog that resets it.
     pub watchdog: bool,
+    /// The UUID that it reads from SMBIOS, if that is not `uuid`.
+    pub smbios_uuid: Option<Uuid>,
     /// Whether the guest boots only from its CD, with temporary UEFI variables.
     pub is_rescue: bool,
     /// The seed, read-only.

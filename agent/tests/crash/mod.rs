@@ -249,6 +249,7 @@ impl DesiredGuest {
             ignition: false,
             revision: 1,
             watchdog: false,
+            smbios_uuid: None,
             windows: false,
             machine: "pc-q35-7.2".into(),
             cpu_model: "qemu64".into(),

@@ -15,6 +15,7 @@ mod profile;
 mod report;
 mod rescue;
 mod rules;
+mod smbios;
 pub(crate) mod ssh_keys;
 mod update;
 mod watchdog;

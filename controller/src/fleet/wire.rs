@@ -130,7 +130,8 @@ pub(super) fn orphan_hardware(orphans: &proto::Orphans) -> BTreeMap<String, Left
             false => HardwareProfile::new(hardware.windows, hardware.emulated_devices),
         };
         let revision = hardware.revision.try_into().ok()?;
-        let own = LeftoverHardware { profile, revision, watchdog: hardware.watchdog };
+        let smbios_uuid = hardware.smbios_uuid.as_deref().and_then(|text| text.parse().ok());
+        let own = LeftoverHardware { profile, revision, watchdog: hardware.watchdog, smbios_uuid };
         (own != LeftoverHardware::default()).then(|| (uid.to_string(), own))
     };
     orphans.orphans.iter().filter_map(entry).take(100).collect()

@@ -52,6 +52,7 @@ fn valid_message() -> wire::Desired {
                 ignition: false,
                 revision: 0,
                 watchdog: false,
+                smbios_uuid: None,
                 windows: false,
                 machine: "pc-q35-7.2".into(),
                 cpu_model: "Nehalem".into(),

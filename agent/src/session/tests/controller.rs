@@ -218,6 +218,7 @@ pub(super) fn desired(generation: u64, on: bool) -> wire::Desired {
         ignition: false,
         revision: 0,
         watchdog: false,
+        smbios_uuid: None,
         windows: false,
         machine: "pc-q35-7.2".into(),
         cpu_model: "Nehalem".into(),

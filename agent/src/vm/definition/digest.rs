@@ -33,6 +33,7 @@ impl Guest {
             windows,
             is_tuned,
             watchdog,
+            smbios_uuid,
             is_rescue,
             seed,
             run_dir,
@@ -93,6 +94,9 @@ impl Guest {
         }
         if *watchdog {
             fields.text("watchdog");
+        }
+        if let Some(uuid) = smbios_uuid {
+            fields.text("SMBIOS").bytes(uuid.as_bytes());
         }
         if *is_rescue {
             fields.text("rescue");

@@ -3,8 +3,9 @@
 //! Element and attribute order is field order; libvirt's schema (checked at every define) leaves it free within an
 //! element. Whatever a field holds, quick-xml escapes it, so no value can become structure.
 
+use super::arguments::QemuArguments;
 use super::devices::Devices;
-use super::gpus::{AddressWidth, QemuArguments};
+use super::gpus::AddressWidth;
 use super::windows::Enlightenments;
 use serde::Serialize;
 

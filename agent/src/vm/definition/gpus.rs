@@ -40,21 +40,6 @@ pub(super) struct AddressWidth {
     bits: u32,
 }
 
-/// A `<qemu:commandline>` element. libvirt reserves OVMF's settings, so its own element for firmware settings cannot carry them.
-#[derive(Debug, Serialize)]
-pub(super) struct QemuArguments {
-    #[serde(rename = "@xmlns:qemu")]
-    namespace: &'static str,
-    #[serde(rename = "qemu:arg")]
-    arguments: [QemuArgument; 2],
-}
-
-#[derive(Debug, Serialize)]
-struct QemuArgument {
-    #[serde(rename = "@value")]
-    value: String,
-}
-
 /// Returns the elements of a guest's GPUs. Each is behind one of `ports`, and its functions keep their numbers.
 pub(super) fn host_devices(guest: &Guest, ports: impl Iterator<Item = RootPort>) -> Vec<HostDevice> {
     let mut devices = Vec::new();
@@ -77,14 +62,10 @@ fn window_bytes(guest: &Guest) -> Option<u64> {
     Some((gpus + DEFAULT_WINDOW_BYTES / 2).next_power_of_two()).filter(|bytes| *bytes > DEFAULT_WINDOW_BYTES)
 }
 
-/// Returns the arguments that enlarge OVMF's window. SeaBIOS sizes its window by itself.
-pub(super) fn firmware_arguments(guest: &Guest) -> Option<QemuArguments> {
+/// Returns the value of `-fw_cfg` that enlarges OVMF's window. SeaBIOS sizes its window by itself.
+pub(super) fn firmware_setting(guest: &Guest) -> Option<String> {
     let mib = window_bytes(guest).filter(|_| guest.firmware == Firmware::Uefi)? >> 20;
-    let arguments = ["-fw_cfg".to_owned(), format!("name=opt/ovmf/X-PciMmio64Mb,string={mib}")];
-    Some(QemuArguments {
-        namespace: "http://libvirt.org/schemas/domain/qemu/1.0",
-        arguments: arguments.map(|value| QemuArgument { value }),
-    })
+    Some(format!("name=opt/ovmf/X-PciMmio64Mb,string={mib}"))
 }
 
 /// Returns the width of physical addresses that reaches the end of the window; `None` if the default does.

@@ -114,6 +114,7 @@ pub(super) fn guest(firmware: Firmware) -> Guest {
         windows: false,
         is_tuned: false,
         watchdog: false,
+        smbios_uuid: None,
         is_rescue: false,
         seed: "/var/lib/rempart/seeds/a.img".into(),
         run_dir: "/run/rempart/guests/a".into(),

@@ -8,6 +8,7 @@ fn guest(uuid: Uuid) -> Guest {
         emulated_devices: false,
         is_tuned: false,
         watchdog: false,
+        smbios_uuid: None,
         windows: false,
         is_rescue: false,
         uuid,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rempart_api::hardware::{HardwareProfile, has_watchdog};
+use rempart_api::hardware::{HardwareProfile, has_watchdog, smbios_uuid};
 use rempart_api::portability::FIRMWARE;
 use rempart_api::{Kind, ResourceView, Timestamp, Urn};
 use serde_json::json;
@@ -126,7 +126,9 @@ impl Exporter<'_> {
         let whole = Sha256::digest(format!("{} {urn}", self.manifest.server));
         let guest = VirtualHardware {
             name: urn.name(),
-            uuid: uuid::Builder::from_random_bytes(*whole.first_chunk().unwrap_or(&[1; 16])).into_uuid(),
+            uuid: view.extensions.as_ref().and_then(smbios_uuid).unwrap_or_else(|| {
+                uuid::Builder::from_random_bytes(*whole.first_chunk().unwrap_or(&[1; 16])).into_uuid()
+            }),
             vcpus,
             memory_gb,
             uefi: boot != "BIOS",

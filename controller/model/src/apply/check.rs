@@ -7,7 +7,7 @@ use rempart_api::cd::DRIVES;
 use rempart_api::compute::PowerState;
 use rempart_api::failover::{FAILOVER, FailoverPriority};
 use rempart_api::fleet_network::SMTP;
-use rempart_api::hardware::{PROFILE, WATCHDOG};
+use rempart_api::hardware::{PROFILE, SMBIOS_UUID, WATCHDOG};
 use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::sku::DEFAULT;
 use rempart_api::snapshot::COPIED_FROM;
@@ -99,7 +99,7 @@ impl Tx {
                 || of_tpm.contains(&key.as_str())
                 || *key == FAILOVER && has_failover
                 || DRIVES.contains(&key.as_str()) && is_instance_at(ClusterVersion::WITH_CD_DRIVES)
-                || [PROFILE, WATCHDOG].contains(&key.as_str())
+                || [PROFILE, WATCHDOG, SMBIOS_UUID].contains(&key.as_str())
                     && is_instance_at(ClusterVersion::WITH_HARDWARE_PROFILES)
                 || *key == SMTP && has_smtp
                 || *key == DELETION_PROTECTION && self.can_be_protected(urn.kind())

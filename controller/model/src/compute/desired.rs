@@ -34,6 +34,8 @@ pub struct DesiredInstance {
     pub profile: HardwareProfile,
     /// Whether the guest has a watchdog.
     pub watchdog: bool,
+    /// The UUID that the guest sees instead of the uid.
+    pub smbios_uuid: Option<Uuid>,
     /// In rescue mode, the SSH keys of the system on the CD.
     pub rescue_keys: Option<Vec<String>>,
     /// The cloud-init instance-id. When it changes, cloud-init repeats its first-boot setup.
@@ -114,6 +116,7 @@ impl State {
             cd_drives: object.loaded_cds().into_iter().map(Option::<&_>::cloned).collect(),
             profile: object.profile(),
             watchdog: object.has_watchdog(),
+            smbios_uuid: object.smbios_uuid(),
             rescue_keys: instance.rescue.as_ref().map(|rescue| rescue.system.ssh_keys.clone()),
             instance_id: instance.instance_id(object.uid),
             uefi_variables: instance.initial_uefi_variables().unwrap_or_default().to_owned(),

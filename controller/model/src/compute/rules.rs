@@ -96,6 +96,7 @@ impl SpecRules for InstanceSpec {
         tx.check_nics(&object)?;
         tx.check_routed_addresses(&object)?;
         tx.check_serials(&object)?;
+        tx.admit_smbios_uuid(&mut object)?;
         let changes_cd = tx.admit_cd(&mut object, cd::CD)? | tx.admit_cd(&mut object, cd::DRIVER_CD)?;
         let changes_hardware = tx.admit_profile(&mut object)? | tx.admit_watchdog(&object)?;
         match put.old {

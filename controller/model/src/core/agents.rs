@@ -38,10 +38,12 @@ pub enum AgentFeature {
     HardwareProfiles,
     /// The watchdog of a guest.
     Watchdogs,
+    /// An SMBIOS UUID that differs from the uid of the instance.
+    SmbiosUuids,
 }
 
 impl AgentFeature {
-    const ALL: [AgentFeature; 13] = [
+    const ALL: [AgentFeature; 14] = [
         Self::CustomRoutes,
         Self::LoadBalancers,
         Self::ModelEndpoints,
@@ -55,6 +57,7 @@ impl AgentFeature {
         Self::CdDrives,
         Self::HardwareProfiles,
         Self::Watchdogs,
+        Self::SmbiosUuids,
     ];
 
     /// Returns the first release whose agents have the feature.
@@ -72,7 +75,8 @@ impl AgentFeature {
             | Self::ChangeTracking
             | Self::CdDrives
             | Self::HardwareProfiles
-            | Self::Watchdogs => Release::new(0, 5),
+            | Self::Watchdogs
+            | Self::SmbiosUuids => Release::new(0, 5),
         }
     }
 
@@ -96,6 +100,7 @@ impl AgentFeature {
             Self::CdDrives => message!("agent.feature-cd-drives", "CD drives"),
             Self::HardwareProfiles => message!("agent.feature-hardware-profiles", "hardware profiles"),
             Self::Watchdogs => message!("agent.feature-watchdogs", "watchdogs"),
+            Self::SmbiosUuids => message!("agent.feature-smbios-uuids", "imported SMBIOS UUIDs"),
         }
     }
 
@@ -109,7 +114,8 @@ impl AgentFeature {
             | Self::BalancerRoutes
             | Self::CdDrives
             | Self::HardwareProfiles
-            | Self::Watchdogs => true,
+            | Self::Watchdogs
+            | Self::SmbiosUuids => true,
             // The policy is on in every new installation, and a guest works without it.
             Self::NetworkPolicy
             | Self::NetworkSurvey

@@ -229,7 +229,7 @@ impl ClusterVersion {
     pub const WITH_CD_DRIVES: ClusterVersion = ClusterVersion(6);
     /// The first version with a rescue mode for instances.
     pub const WITH_RESCUE_MODE: ClusterVersion = ClusterVersion(6);
-    /// The first version in which an instance can have a hardware profile, a hardware revision and a watchdog.
+    /// The first version in which an instance can have a hardware profile, a hardware revision, a watchdog and an SMBIOS UUID.
     pub const WITH_HARDWARE_PROFILES: ClusterVersion = ClusterVersion(6);
     /// The first version in which a volume can have a TPM.
     pub const WITH_TPMS: ClusterVersion = ClusterVersion(6);

@@ -38,6 +38,7 @@ fn device_features(instance: &Object, before: Option<&Object>) -> impl Iterator<
         has_cd.then_some(AgentFeature::CdDrives),
         has_profile.then_some(AgentFeature::HardwareProfiles),
         has_watchdog.then_some(AgentFeature::Watchdogs),
+        instance.smbios_uuid().filter(|_| before.is_none()).map(|_| AgentFeature::SmbiosUuids),
     ]
     .into_iter()
     .flatten()

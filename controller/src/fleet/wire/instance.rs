@@ -36,6 +36,7 @@ pub(in crate::fleet) fn instance(instance: DesiredInstance, sealer: &Sealer) -> 
             ignition: instance.profile == HardwareProfile::Ignition,
             revision: hardware.revision.into(),
             watchdog: instance.watchdog,
+            smbios_uuid: instance.smbios_uuid.map(|uuid| uuid.to_string()),
             cd_drives: instance
                 .cd_drives
                 .iter()

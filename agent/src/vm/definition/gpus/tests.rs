@@ -34,5 +34,5 @@ fn address_space_grows_with_the_bars() {
         assert_eq!(address_width(&guest).map(|width| width.bits), bits);
         assert_eq!(write(&guest, &facts()).unwrap().contains("X-PciMmio64Mb"), window_gib.is_some());
     }
-    assert!(firmware_arguments(&with_gpus(Firmware::Bios, 1, 128)).is_none());
+    assert!(firmware_setting(&with_gpus(Firmware::Bios, 1, 128)).is_none());
 }

@@ -1,11 +1,15 @@
 use rempart_api::fleet::HostReport;
-use rempart_api::hardware::{HardwareProfile, IMAGE_PROFILE, LeftoverHardware, PROFILE, WATCHDOG};
+use rempart_api::hardware::{
+    HardwareProfile, IMAGE_PROFILE, LeftoverHardware, PROFILE, SMBIOS_UUID, WATCHDOG,
+};
 use rempart_api::{ErrorCode, Kind, Urn};
 use serde_json::json;
 
 use crate::core::answer::Outcome;
 use crate::fixture::*;
 use crate::{AdoptCommand, BackupEvent, Command, RefusalClass};
+
+const UUID: &str = "42343691-387c-c457-d170-0c64ffb48501";
 
 /// Returns a running instance whose image proposes the profile `compatible`.
 fn compatible() -> (World, Urn) {
@@ -75,7 +79,9 @@ fn unknown_profiles_older_agents_and_migrations_are_refused() {
 
 #[test]
 fn adopted_orphan_keeps_its_hardware() {
-    let hardware = LeftoverHardware { profile: HardwareProfile::Compatible, revision: 1, watchdog: true };
+    let smbios_uuid = UUID.parse().ok();
+    let hardware =
+        LeftoverHardware { profile: HardwareProfile::Compatible, revision: 1, watchdog: true, smbios_uuid };
     let (before, vm) = compatible();
     let leftovers = before
         .state
@@ -102,6 +108,7 @@ fn adopted_orphan_keeps_its_hardware() {
     world.apply(Command::Adopt(adopt.into())).unwrap();
     let desired = (world.get(&vm).profile(), revision(&world, "vm"), world.get(&vm).has_watchdog());
     assert_eq!(desired, (hardware.profile, hardware.revision, hardware.watchdog));
+    assert_eq!(world.get(&vm).smbios_uuid(), smbios_uuid);
 }
 
 fn revision(world: &World, name: &str) -> u8 {
@@ -148,6 +155,52 @@ fn watchdog_is_sent_to_the_host_and_needs_a_recent_agent() {
     let again = json!({"image": "debian-12", "reuse": true, "watchdog": true});
     assert!(world.plan(&vm, "launch", again).unwrap_err().detail.contains("in watchdog"));
     assert_eq!(set(&mut world, "on").unwrap_err().code, Some(ErrorCode::AgentTooOld));
+}
+
+#[test]
+fn smbios_uuid_is_fixed_at_creation_and_follows_backups_but_not_copies() {
+    let (mut world, vm) = (World::for_workflows(), instance("vm"));
+    world.join("h1", "a", migrating_host());
+    world.launched("plain", json!({}));
+    world.created(&volume("vm"), world.get(&volume("plain-boot")).spec.to_json());
+    let create = |world: &mut World, uuid: &str| {
+        let mut put = world.put_command(&vm, instance_spec("vm"));
+        put.extensions.insert(SMBIOS_UUID.into(), uuid.into());
+        world.apply(Command::Put(put.into()))
+    };
+    for invalid in [
+        UUID.to_uppercase(),
+        UUID.replace('-', ""),
+        uuid::Uuid::nil().to_string(),
+        format!("{UUID},serial=x"),
+    ] {
+        assert!(create(&mut world, &invalid).unwrap_err().detail.contains("lower-case UUID"), "{invalid}");
+    }
+    create(&mut world, UUID).unwrap();
+    world.place(&vm, "h1").unwrap();
+    world.converge();
+    world.start(&vm).unwrap();
+    world.converge();
+    for urn in [&vm, &instance("plain")] {
+        let changed =
+            world.edit(urn, |put| _ = put.extensions.insert(SMBIOS_UUID.into(), UUID.replace('4', "5")));
+        assert!(changed.unwrap_err().detail.contains("smbios-uuid"));
+    }
+    world.edit(&vm, |put| put.extensions.clear()).unwrap();
+    world.workflow(&vm, "rebuild", json!({"image": "debian-12"})).unwrap();
+    world.converge();
+    for kind in [Kind::Snapshot, Kind::Backup] {
+        world.created(&in_workspace(kind, "b"), json!({"instanceRef": "vm"}));
+        world.converge();
+    }
+    world.back_up(&in_workspace(Kind::Backup, "b"), BackupEvent::Stored(1));
+    world.workflow(&instance("restored"), "restore", json!({"backup": "b"})).unwrap();
+    world.workflow(&instance("copy"), "launch", json!({"snapshot": "b"})).unwrap();
+    let uuids = ["vm", "restored", "copy"].map(|name| world.get(&instance(name)).smbios_uuid());
+    assert_eq!(uuids, [UUID.parse().ok(), UUID.parse().ok(), None]);
+    world.converge();
+    world.join("h2", "a", HostReport { agent_version: "0.4.0".into(), ..migrating_host() });
+    assert!(world.migrate("m", &vm, json!({})).unwrap_err().detail.contains("SMBIOS UUIDs"));
 }
 
 #[test]

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use rempart_api::compute::{InstanceSpec, PowerState, VolumeReference};
 use rempart_api::fleet::{LastDesired, LastInstance, LastObject, LastVolume, Leftover, LeftoverPart as Part};
-use rempart_api::hardware::{HardwareProfile, LeftoverHardware, PROFILE, WATCHDOG};
+use rempart_api::hardware::{HardwareProfile, LeftoverHardware, PROFILE, SMBIOS_UUID, WATCHDOG};
 use rempart_api::storage::BlockStorageSpec;
 use rempart_api::workspace::WorkspaceSpec;
 use rempart_api::{Kind, Phase, Reference, Urn, check_name};
@@ -237,9 +237,13 @@ impl Tx {
         let placement = self.adopted_placement(orphan_host, last);
         let mut object = self.new_object(urn, left.uid, spec.into(), &[Phase::Pending, Phase::Creating]);
         let devices = orphan_host.detail.report.leftover_hardware.get(&left.uid.to_string());
-        let LeftoverHardware { profile, revision, watchdog } = devices.copied().unwrap_or_default();
+        let LeftoverHardware { profile, revision, watchdog, smbios_uuid } =
+            devices.copied().unwrap_or_default();
         if profile != HardwareProfile::default() {
             object.set_extension(PROFILE, profile.name());
+        }
+        if let Some(uuid) = smbios_uuid {
+            object.set_extension(SMBIOS_UUID, &uuid.to_string());
         }
         if watchdog {
             object.set_extension(WATCHDOG, "on");
