@@ -242,7 +242,7 @@ The instance boots its own system, unless it was stopped before the rescue or is
     Image(image::Command),
     /// Export all resources of the tenant in open formats
     Export(export::Export),
-    /// Import a Rempart export, a libvirt domain or an appliance
+    /// Import a Rempart export, or guests from VMware, Proxmox or libvirt
     Import(import::Import),
     /// Show the CPU, memory, disk and network use of instances
     Top(crate::commands::top::Top),

@@ -7,9 +7,8 @@ mod content;
 mod convert;
 mod file;
 pub(crate) mod pull;
+mod segment;
 mod unpack;
-
-pub(crate) use file::{sha256, sha256_of_parts};
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -31,9 +30,13 @@ use crate::plumbing::screen::Screen;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::{argument, output};
-pub(crate) use convert::appliance_descriptor;
-use file::FileFormat;
-pub(crate) use file::{DiskFile, SourceFile};
+pub(crate) use content::Content;
+pub(crate) use convert::{QemuImage, qemu_options, truncated};
+pub(crate) use file::{
+    DiskFile, FileFormat, SourceFile, sha256, sha256_of_parts, temporary_directory, temporary_file,
+};
+pub(crate) use segment::{Segment, archive_members, has_extension};
+pub(crate) use unpack::{open_segments, stage};
 
 /// Subcommands of `image`.
 #[derive(Debug, Subcommand)]

@@ -1,4 +1,4 @@
-//! `rempart import`: creates resources from an export, a libvirt domain or an OVF appliance.
+//! `rempart import`: creates resources from an export, or from the guests of another hypervisor.
 //!
 //! Invariants: the plan is printed and checked before anything is created; existing resources are never changed; an interrupted
 //! import resumes with the same command; everything that cannot be kept is listed.
@@ -6,22 +6,19 @@
 mod cd;
 mod dangling;
 mod directory;
-mod domain;
 mod fitting;
 mod foreign;
 mod identity;
 mod images;
-mod ovf;
 mod preflight;
 mod routes;
 mod steps;
 mod tenant;
 mod tpm;
 mod volume;
-mod xml;
 
 pub(crate) use fitting::is_same_sku;
-pub(crate) use ovf::appliance_notes;
+pub(crate) use foreign::appliance_notes;
 
 use std::path::PathBuf;
 
@@ -32,31 +29,32 @@ use serde_json::{Value, json};
 use crate::commands::export::manifest;
 use crate::commands::image;
 use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::output;
 use crate::plumbing::session::{Session, Settings, full_name};
-use crate::plumbing::{argument, output};
 
 /// `import`
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples: rempart import acme-2026
           rempart import shop -w shop-2
           virsh dumpxml web-1 > web-1.xml && rempart import web-1.xml -w demo
-          rempart import appliance.ova -w demo
+          rempart import appliance.ova -w demo --dry-run
+          rempart import mail/mail.vmx --map-network 'VM Network=office' --omit scsi0:2
+          rempart import vzdump-qemu-100.vma.zst --name db-1
 
 Existing resources are never changed. Imported instances are off: start them with rempart start NAME.
 To resume an interrupted import, repeat the command.")]
 pub(crate) struct Import {
-    /// Directory written by rempart export, domain XML from virsh dumpxml, or an appliance (.ova, .ovf)
+    /// Directory written by rempart export, appliance (.ova, .ovf), VMware guest (.vmx), Proxmox guest (.conf, .vma) or libvirt domain
     #[arg(value_name = "DIRECTORY|FILE")]
     from: PathBuf,
-    /// Name of the instance; defaults to the name in the file
-    #[arg(long, value_parser = argument::name)]
-    name: Option<String>,
     /// Also create backup schedules; they start immediately, and delete backups beyond their retention
     #[arg(long)]
     schedules: bool,
     /// Only show what would be created
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    guests: foreign::GuestOptions,
 }
 
 /// Annotation on the resources that an import creates; identifies their source.
@@ -95,14 +93,18 @@ async fn from_directory(
     import: &Import,
     workspace: Option<&str>,
 ) -> Result<Vec<(Urn, bool)>> {
-    if import.name.is_some() {
-        return Err(Failure::usage("--name applies only to a libvirt domain or an appliance")
-            .next("Instances of an export keep their names"));
+    let manifest_file = import.from.join(manifest::FILE);
+    if import.guests != foreign::GuestOptions::default() && manifest_file.exists() {
+        return Err(Failure::usage(
+            "--name and the other options for guests apply only to the files of other hypervisors",
+        )
+        .next("Instances of an export keep their names and settings"));
     }
     let manifest = manifest::Manifest::read(&import.from)?.ok_or_else(|| {
         let message = format!("{} has no {}, so it is not an export", import.from.display(), manifest::FILE);
-        Failure::usage(message)
-            .next("Specify a directory written by rempart export, or the output of virsh dumpxml")
+        Failure::usage(message).next(
+            "Specify a directory written by rempart export, or the .ovf, .vmx, .conf or .xml file of a guest",
+        )
     })?;
     if !import.from.join(manifest::CHECKSUMS_FILE).exists() {
         let message = format!(

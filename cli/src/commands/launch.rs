@@ -23,7 +23,6 @@ use crate::args::WaitOptions;
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::legacy::LegacyOptions;
-pub(crate) use crate::plumbing::legacy::connect;
 use crate::plumbing::session::{Session, full_name, referred};
 use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, DryRunOption, name_beside};

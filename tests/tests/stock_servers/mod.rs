@@ -10,6 +10,7 @@ mod cd;
 mod ceph;
 pub(crate) mod emulator;
 mod endpoint;
+mod foreign;
 mod gpus;
 mod guest;
 mod migration;
@@ -139,6 +140,14 @@ async fn tpm_keeps_its_secret_under_kvm_and_apparmor() {
     let image = built_image("signed").expect("the signed image");
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     windows::check(&servers, &image).await;
+    assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "two emulated servers with a guest, for 10 minutes: make soak PART=stock-import"]
+async fn imported_guest_keeps_its_identity_under_kvm_and_apparmor() {
+    let Some(servers) = StockServers::start(["host", "host"]).await else { return };
+    foreign::check(&servers).await;
     assert_no_denials(&servers);
 }
 

@@ -22,6 +22,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("rempart-vault", &["rempart-api", "rempart-model", "rempart-outbound"]),
     ("rempart-outbound", &[]),
     ("rempart-decompress", &[]),
+    ("rempart-foreign-vm", &[]),
     ("rempart-test-runner", &[]),
     // It uses no code of these crates, and only enables their features.
     (
@@ -71,7 +72,10 @@ const CRATES: &[(&str, &[&str])] = &[
     ("rempart-model-gateway", &["rempart-api", "rempart-daemon"]),
     ("rempart-dependence", &[]),
     ("rempart-mcp", &["rempart-api"]),
-    ("rempart-cli", &["rempart-api", "rempart-decompress", "rempart-dependence", "rempart-mcp"]),
+    (
+        "rempart-cli",
+        &["rempart-api", "rempart-decompress", "rempart-dependence", "rempart-foreign-vm", "rempart-mcp"],
+    ),
     ("rempart-terraform", &["rempart-api", "rempart-tls-verifier"]),
     ("rempart-lab", &["rempart-agent", "rempart-api", "rempart-ceph"]),
     ("rempart-demo", &["rempart-api", "rempart-lab"]),
@@ -268,7 +272,7 @@ const WHY_ADAPTERS: &str =
 pub(crate) fn behind_adapters(tree: &SourceTree) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (library, home, manifest) in ADAPTERS {
-        for file in tree.rust().filter(|file| !file.path.starts_with(home)) {
+        for file in tree.rust().filter(|file| !file.path.starts_with(home) && file.code.contains(library)) {
             let uses_library =
                 |path: &CodePath| path.first() == *library && (path.imported || path.segments.len() > 1);
             if let Some(path) = rust::paths(&file.code).into_iter().find(uses_library) {

@@ -1,7 +1,6 @@
-//! Imports that boot no guest: large and tangled exports, encrypted volumes, and appliances.
+//! Imports that boot no guest: large and tangled exports, and encrypted volumes.
 
 use std::path::Path;
-use std::process::Command;
 
 use super::export::{fails, plaintext_files, succeeds};
 use super::*;
@@ -120,42 +119,4 @@ async fn exports_with_cycles_encryption_and_many_resources_import() {
     lab.alice.put(&Urn::in_tenant(Kind::WorkspaceQuota, "acme", "small"), &quota).await.expect("a quota");
     fails(&lab, home, "import out -w small", "the import needs");
     assert!(succeeds(&lab, home, "import out -w large --dry-run").matches("will be created").count() > MANY);
-
-    check_appliance_import(&lab, home).await;
-}
-
-async fn check_appliance_import(lab: &Lab, home: &Path) {
-    let disk = |id| {
-        let item = format!(
-            "<Item><ResourceType>17</ResourceType><HostResource>ovf:/disk/{id}</HostResource></Item>"
-        );
-        (format!("<File id='{id}' href='{id}.vmdk'/><Disk diskId='{id}' fileRef='{id}'/>"), item)
-    };
-    let (files, items): (String, String) = ["a", "b"].map(disk).into_iter().unzip();
-    let system = format!(
-        "<VirtualSystem id='Mail'><VirtualHardwareSection>{items}</VirtualHardwareSection></VirtualSystem>"
-    );
-    std::fs::write(home.join("mail.ovf"), format!("<Envelope>{files}{system}</Envelope>")).expect("written");
-    for line in [
-        "qemu-img create -q -f vmdk -o subformat=streamOptimized a.vmdk 8M",
-        "qemu-img create -q -f vmdk b.vmdk 1500M",
-        "tar -cf mail.ova mail.ovf a.vmdk b.vmdk",
-    ] {
-        let arguments: Vec<_> = line.split(' ').collect();
-        assert!(
-            Command::new(arguments[0])
-                .args(&arguments[1..])
-                .current_dir(home)
-                .status()
-                .expect("it runs")
-                .success()
-        );
-    }
-    let plan = succeeds(lab, home, "import mail.ova -w back");
-    assert!(plan.contains("BIOS") && plan.contains("install the virtio drivers"), "{plan}");
-    let mail = Urn::in_workspace(Kind::Instance, "acme", "back", "mail");
-    lab.wait_until_active(&mail).await;
-    assert_eq!(json_of(lab, home, "volume mail-data-1 -w back")["spec"]["sizeGB"], 2);
-    let identity = lab.alice.guest_identity(&mail).await.expect("its identity");
-    assert_eq!(identity.firmware, Some(rempart_api::storage::BootMode::Bios));
 }

@@ -9,6 +9,7 @@ pub(crate) mod devices;
 mod encryption;
 mod export;
 mod figures;
+mod foreign;
 mod import;
 mod instances;
 mod pools;

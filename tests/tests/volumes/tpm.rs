@@ -167,6 +167,23 @@ async fn secrets_survive_each_operation_in_ceph() {
     secrets_survive_each_operation(true).await;
 }
 
+/// Writes the exported guest as Proxmox would back it up, with its TPM and its variables on padded volumes.
+fn write_proxmox_backup(home: &Path, state: &[u8]) {
+    foreign::shell(home, "qemu-img convert -O raw out/w/disks/web-boot.qcow2 boot; truncate -s 64M boot");
+    let read = |name: &str| std::fs::read(home.join(name)).expect(name);
+    let length = u32::try_from(state.len()).expect("a small state").to_le_bytes();
+    let tpm = [b"nilmptws\x01\0\xc0\0\xc0\0\0\0", &length[..], &[0; 172], state, &[0; 4096]].concat();
+    let variables = [read("out/w/disks/web-boot.nvram"), vec![0; 1 << 20]].concat();
+    let config = "name: web\nostype: win11\nbios: ovmf\nsata0: a:b\nefidisk0: a:c,efitype=4m\ntpmstate0: a:d,version=v2.0";
+    let disks = [
+        ("drive-efidisk0", &variables[..]),
+        ("drive-sata0", &read("boot")),
+        ("drive-tpmstate0-backup", &tpm),
+    ];
+    std::fs::write(home.join("vzdump.vma"), foreign::vma::backup(config, &disks)).expect("written");
+    foreign::shell(home, "zstd -q vzdump.vma");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn secret_that_is_sealed_to_secure_boot_leaves_the_cloud_and_returns() {
     let (lab, dir) = (Lab::open(1).await, tempfile::tempdir().expect("a home"));
@@ -190,11 +207,14 @@ async fn secret_that_is_sealed_to_secure_boot_leaves_the_cloud_and_returns() {
     run("create workspace restored");
     let plan = run("import restored/domain.xml -w restored");
     assert!(plan.contains("profile windows,") && !plan.contains("without its TPM"), "{plan}");
+    write_proxmox_backup(home, &state);
+    run("create workspace proxmox");
+    run("import vzdump.vma.zst -w proxmox");
     let encoded = base64::prelude::BASE64_STANDARD.encode(state);
     let root = lab.agent.data_dir.parent().expect("the lab");
     let copies = files_with(root, &encoded[..2000]);
     assert!(copies.lines().all(|file| Path::new(file).starts_with(&lab.agent.data_dir)), "{copies}");
-    for workspace in ["exported", "restored"] {
+    for workspace in ["exported", "restored", "proxmox"] {
         run(&format!("start web --timeout 120 -w {workspace}"));
         assert_unseals(&lab, &Urn::in_workspace(Kind::Instance, "acme", workspace, "web"), 1, "bitlocker")
             .await;

@@ -1,17 +1,16 @@
 //! Detects a file's format from its first bytes: disks that the API accepts, disks that `qemu-img` can convert, and files commonly
 //! given by mistake.
 
-use std::fs::File;
-use std::io::{Read as _, Seek as _, SeekFrom};
-
 use rempart_decompress::CompressionFormat;
+
+use super::segment::Segment;
 
 /// Number of bytes inspected. The signature of a CD image follows its first 32 KiB.
 pub(super) const WINDOW: u64 = 64 << 10;
 
 /// The detected format of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Content {
+pub(crate) enum Content {
     /// A qcow2 disk that the API accepts as is.
     Qcow2 {
         /// Size of the disk.
@@ -35,11 +34,11 @@ pub(super) enum Content {
 
 /// A format that `qemu-img` reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct ForeignFormat {
+pub(crate) struct ForeignFormat {
     /// Display name.
     pub(super) name: &'static str,
     /// QEMU's driver name.
-    pub(super) driver: &'static str,
+    pub(crate) driver: &'static str,
 }
 
 const fn foreign(name: &'static str, driver: &'static str) -> Content {
@@ -60,7 +59,7 @@ const WEB_PAGE: Content = Content::Other(
 const ARCHIVE: Content = Content::Other("an archive", "Extract it and pass the disk file");
 
 /// File signatures: offset, magic bytes, and the format that they identify.
-const SIGNATURES: [(usize, &[u8], Content); 20] = [
+const SIGNATURES: [(usize, &[u8], Content); 21] = [
     (0, b"KDMV", VMDK),
     (0, b"COWD", SPLIT_VMDK),
     (0, b"# Disk DescriptorFile", SPLIT_VMDK),
@@ -72,6 +71,7 @@ const SIGNATURES: [(usize, &[u8], Content); 20] = [
     (0, b"WithouFreSpacExt", PARALLELS),
     (0, b"BZh", Content::Other("compressed with bzip2", "Decompress it: bunzip2 FILE")),
     (0, b"\x04\x22\x4d\x18", Content::Other("compressed with lz4", "Decompress it: unlz4 FILE")),
+    (0, b"\x89LZO\0", Content::Other("compressed with lzop", "Decompress it: lzop -d FILE")),
     (0, b"PK\x03\x04", ARCHIVE),
     (0, b"7z\xbc\xaf\x27\x1c", ARCHIVE),
     (0, b"Rar!", ARCHIVE),
@@ -93,6 +93,10 @@ impl Content {
         if window.starts_with(b"QFI\xfb") {
             return qcow(window);
         }
+        // QEMU would read a differencing disk as if the data in its parent were zeros.
+        if window.starts_with(VHD_FOOTER) && number(window, 60, 4) == 4 {
+            return Content::Other("a differencing VHD", "Merge it into its parent in Hyper-V");
+        }
         if let Some(format) = CompressionFormat::detect(window) {
             return Content::Compressed(format);
         }
@@ -107,20 +111,10 @@ impl Content {
     }
 
     /// Detects the format of a file from its header and, if that is inconclusive, its footer.
-    pub(super) fn of_file(file: &mut File, size_bytes: u64) -> std::io::Result<Content> {
-        let mut window = Vec::new();
-        file.seek(SeekFrom::Start(0))?;
-        file.take(WINDOW).read_to_end(&mut window)?;
-        let content = Content::detect(&window);
-        if matches!(content, Content::Bootable | Content::Unknown) && size_bytes > 512 {
-            let mut footer = [0; 8];
-            file.seek(SeekFrom::Start(size_bytes - 512))?;
-            file.read_exact(&mut footer)?;
-            if footer == VHD_FOOTER {
-                return Ok(VHD);
-            }
-        }
-        Ok(content)
+    pub(crate) fn of(file: &Segment) -> std::io::Result<Content> {
+        let content = Content::detect(&file.read(0, WINDOW)?);
+        let may_be_vhd = matches!(content, Content::Bootable | Content::Unknown) && file.size_bytes > 512;
+        Ok(if may_be_vhd && file.read(file.size_bytes - 512, 8)? == VHD_FOOTER { VHD } else { content })
     }
 }
 
@@ -142,6 +136,11 @@ fn qcow(window: &[u8]) -> Content {
     }
     let (version, snapshots) = (number(window, 4, 4), number(window, 60, 4));
     match version {
+        // QEMU would open the data file, which may be any path, even to inspect the image.
+        3.. if number(window, 72, 8) & 4 != 0 => Content::Other(
+            "a qcow2 image whose data is in another file",
+            "If you trust it, convert it in its directory: qemu-img convert -f qcow2 -O qcow2 FILE whole.qcow2",
+        ),
         1 => foreign("a qcow version 1 image", "qcow"),
         _ if snapshots != 0 => foreign("a qcow2 image with internal snapshots, which are dropped", "qcow2"),
         _ => Content::Qcow2 { virtual_size_bytes: number(window, 24, 8) },
@@ -178,6 +177,9 @@ mod tests {
             Content::detect(&window)
         };
         assert_eq!(qcow2(7, 3), Content::Qcow2 { virtual_size_bytes: 3 << 30 });
+        assert!(
+            matches!(qcow2(79, 4), Content::Other(description, _) if description.contains("another file"))
+        );
         assert!(matches!(qcow2(7, 1), Content::Foreign(ForeignFormat { driver: "qcow", .. })));
         assert!(matches!(qcow2(63, 1), Content::Foreign(ForeignFormat { driver: "qcow2", .. })));
         assert!(

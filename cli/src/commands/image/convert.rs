@@ -1,29 +1,25 @@
-//! Converts other disk formats to qcow2 with `qemu-img`, if it is installed.
+//! Converts other disk formats with `qemu-img`, if it is installed.
 //!
-//! An untrusted file may refer to other files, whose content would leak into the image. Only the given file is ever opened.
+//! An untrusted file may refer to other files, whose content would leak into the image. So QEMU never probes a format, and opens only
+//! the files that the caller has chosen.
 
-use std::fs::File;
-use std::io::{Read as _, Seek as _, SeekFrom};
-use std::path::{Path, PathBuf};
-use std::process::{Output, Stdio};
+use std::ffi::OsStr;
+use std::path::Path;
+use std::process::Stdio;
 
+use rempart_foreign_vm::vmdk;
 use serde_json::{Value, json};
+use tempfile::{TempDir, TempPath};
 use tokio::process::Command;
 
 use super::content::ForeignFormat;
+use super::file::{FileFormat, temporary_file};
+use super::segment::Segment;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::quantity::bytes;
-use crate::plumbing::screen::Screen;
+use crate::plumbing::screen::{Screen, sanitise};
 
 const PROGRAM: &str = "qemu-img";
-
-/// A disk inside a file.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct ArchiveMember {
-    pub(super) name: String,
-    pub(super) offset: u64,
-    pub(super) size_bytes: u64,
-}
 
 /// Returns whether `qemu-img` is on the `PATH`.
 pub(super) fn is_installed() -> bool {
@@ -42,43 +38,17 @@ pub(super) fn manual_instructions(foreign: ForeignFormat, path: &Path) -> String
     )
 }
 
-/// Writes the disk at `path`, or the one inside of it, to `target` as qcow2.
-pub(super) async fn convert(
-    screen: &Screen,
-    path: &Path,
-    (foreign, member): (ForeignFormat, Option<&ArchiveMember>),
-    target: &Path,
-) -> Result<()> {
-    let _work = screen.progress(&format!("converting {}", path.display()));
-    let source = source(path, foreign, member)?;
-    let run = async |arguments: &[&std::ffi::OsStr]| -> Result<Output> {
-        let mut command = Command::new(PROGRAM);
-        command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
-        let output = command.output().await;
-        let output = output.map_err(|error| Failure::failed(format!("cannot start {PROGRAM}: {error}")))?;
-        if output.status.success() {
-            return Ok(output);
-        }
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        let last = stderr.lines().last().unwrap_or_default().chars().take(300).collect::<String>();
-        Err(Failure::usage(format!("{PROGRAM} cannot convert {}: {last}", path.display())).next(
-            "Check that the file is complete and that there is enough free space; TMPDIR sets the directory for the converted disk",
-        ))
-    };
-    let info = run(&["info".as_ref(), "--output=json".as_ref(), source.as_ref()]).await?;
-    let info: Value = serde_json::from_slice(&info.stdout).unwrap_or_default();
-    if let Some(backing) = info["backing-filename"].as_str().filter(|name| !name.is_empty()) {
-        return Err(Failure::usage(format!(
-            "{} is an overlay that depends on the backing file {backing:?}",
-            path.display()
-        ))
-        .next("Flatten it next to its backing file: qemu-img convert -O qcow2 FILE whole.qcow2"));
-    }
-    let map = run(&["map".as_ref(), "--output=json".as_ref(), source.as_ref()]).await?;
-    check_complete(path, member, &map.stdout)?;
-    let arguments =
-        ["convert".as_ref(), "-O".as_ref(), "qcow2".as_ref(), source.as_ref(), target.as_os_str()];
-    run(&arguments).await.map(|_| ())
+/// A disk as QEMU opens it.
+#[derive(Debug)]
+pub(crate) struct QemuImage {
+    /// Its name in messages.
+    pub(crate) name: String,
+    /// QEMU's options for the whole disk.
+    pub(crate) options: Value,
+    /// The files that may be truncated, each with the options that open it alone.
+    pub(crate) parts: Vec<(Value, Segment)>,
+    /// The temporary directory of the files that the options name, if any.
+    pub(crate) _scratch: Option<TempDir>,
 }
 
 /// An extent in the output of `qemu-img map`.
@@ -90,135 +60,110 @@ struct Extent {
     offset: Option<u64>,
 }
 
-/// Rejects a truncated file, for which `qemu-img` would silently read zeros.
-fn check_complete(path: &Path, member: Option<&ArchiveMember>, map: &[u8]) -> Result<()> {
-    let extents: Vec<Extent> = serde_json::from_slice(map).map_err(|error| {
-        Failure::failed(format!("cannot parse the output of {PROGRAM} for {}: {error}", path.display()))
-    })?;
-    let end = |extent: &Extent| Some(extent.offset?.saturating_add(extent.length));
-    let needed = extents.iter().filter(|extent| extent.data).filter_map(end).max().unwrap_or(0);
-    let file_bytes = std::fs::metadata(path).map_err(|error| Failure::file("read", path, &error))?.len();
-    let available =
-        member.map_or(file_bytes, |member| member.size_bytes.min(file_bytes.saturating_sub(member.offset)));
-    if needed <= available {
-        return Ok(());
-    }
-    let missing = bytes(needed - available);
-    Err(Failure::usage(format!(
-        "{} is truncated: at least {missing} of its disk are missing",
-        path.display()
-    ))
-    .next("Copy or download it again"))
-}
-
-/// Returns QEMU's `json:` source for the file, with an explicit format (no probing) and no backing file.
-fn source(path: &Path, foreign: ForeignFormat, member: Option<&ArchiveMember>) -> Result<String> {
-    let absolute_path = std::path::absolute(path).map_err(|error| Failure::file("find", path, &error))?;
-    let Some(name) = absolute_path.to_str() else {
-        return Err(Failure::usage(format!(
-            "{PROGRAM} does not support a path that is not UTF-8: {}",
-            path.display()
-        ))
-        .next("Rename the file"));
+/// Returns QEMU's options for a segment in the format `driver`, without a backing file.
+pub(crate) fn qemu_options(driver: &str, segment: &Segment) -> Result<Value> {
+    let Some(name) = segment.path.to_str() else {
+        let why = format!("{PROGRAM} does not support a path that is not UTF-8: {}", segment.path.display());
+        return Err(Failure::usage(why).next("Rename the file"));
     };
-    let mut file = json!({ "driver": "file", "filename": name });
-    if foreign.driver == "vmdk" {
-        check_vmdk(path, member.map_or(0, |member| member.offset))?;
+    let mut file =
+        json!({ "driver": if segment.path.is_file() { "file" } else { "host_device" }, "filename": name });
+    if segment.offset > 0 {
+        file = json!({ "driver": "raw", "offset": segment.offset, "size": segment.size_bytes, "file": file });
     }
-    if let Some(member) = member {
-        file = json!({ "driver": "raw", "offset": member.offset, "size": member.size_bytes, "file": file });
-    }
-    Ok(format!("json:{}", json!({ "driver": foreign.driver, "file": file, "backing": null })))
+    Ok(json!({ "driver": driver, "file": file, "backing": null }))
 }
 
-/// Rejects a VMDK with zero capacity, whose data is in other files that it names.
-fn check_vmdk(path: &Path, offset: u64) -> Result<()> {
-    let mut capacity = [0; 8];
-    let read = File::open(path).and_then(|mut file| {
-        file.seek(SeekFrom::Start(offset + 12))?;
-        file.read_exact(&mut capacity)
-    });
-    read.map_err(|error| Failure::file("read", path, &error))?;
-    if u64::from_le_bytes(capacity) != 0 {
-        return Ok(());
-    }
-    Err(Failure::usage(format!("{} is a VMDK whose data is in other files", path.display())).next(
-        "Convert it in the directory of those files: qemu-img convert -f vmdk -O qcow2 FILE disk.qcow2",
-    ))
+/// Returns the failure for a file that lacks some of its bytes.
+pub(crate) fn truncated(name: &str, missing_bytes: u64) -> Failure {
+    let why = format!("{name} is truncated: at least {} of its disk are missing", bytes(missing_bytes));
+    Failure::usage(why).next("Copy or download it again")
 }
 
-/// Returns the disks in an appliance (OVA), which is a tar archive.
-pub(super) fn appliance_disks(path: &Path) -> std::io::Result<Vec<ArchiveMember>> {
-    members(path, "vmdk")
-}
-
-/// Returns the OVF descriptor in an appliance, cut to `max_bytes`; none if the file is not an archive that has one.
-pub(crate) fn appliance_descriptor(path: &Path, max_bytes: u64) -> std::io::Result<Option<Vec<u8>>> {
-    let Some(member) = members(path, "ovf")?.into_iter().next() else { return Ok(None) };
-    let (mut file, mut bytes) = (File::open(path)?, Vec::new());
-    file.seek(SeekFrom::Start(member.offset))?;
-    file.take(member.size_bytes.min(max_bytes)).read_to_end(&mut bytes)?;
-    Ok(Some(bytes))
-}
-
-/// Returns the members of a tar archive that have this extension.
-fn members(path: &Path, wanted: &str) -> std::io::Result<Vec<ArchiveMember>> {
-    const BLOCK: u64 = 512;
-    let mut file = File::open(path)?;
-    let (mut offset, mut found) = (0, Vec::new());
-    let mut header = [0; 512];
-    // Each member's header follows the previous member's data; the final header is empty or missing.
-    while file.seek(SeekFrom::Start(offset)).and_then(|_| file.read_exact(&mut header)).is_ok()
-        && header[0] != 0
-    {
-        let text = |range: std::ops::Range<usize>| {
-            String::from_utf8_lossy(&header[range]).trim_matches(['\0', ' ']).to_owned()
-        };
-        let Some(size_bytes) = size(&header[124..136]) else { break };
-        let name = text(0..100);
-        offset += BLOCK;
-        if PathBuf::from(&name).extension().is_some_and(|extension| extension.eq_ignore_ascii_case(wanted)) {
-            found.push(ArchiveMember { name, offset, size_bytes });
+impl QemuImage {
+    /// Returns a disk that is in one segment.
+    pub(crate) fn single(name: &str, driver: &str, segment: &Segment) -> Result<QemuImage> {
+        let unreadable = |error| Failure::file("read", &segment.path, &error);
+        if let missing @ 1.. = segment.missing_bytes().map_err(unreadable)? {
+            return Err(truncated(name, missing));
         }
-        offset = match offset.checked_add(size_bytes.div_ceil(BLOCK) * BLOCK) {
-            Some(next) => next,
-            None => break,
-        };
-    }
-    Ok(found)
-}
-
-/// Parses a tar size field: octal, or binary above 8 GiB, as the first bit indicates.
-fn size(field: &[u8]) -> Option<u64> {
-    if field[0] & 0x80 != 0 {
-        return Some(field[4..].iter().fold(0, |size, byte| (size << 8) | u64::from(*byte)));
-    }
-    let text = std::str::from_utf8(field).ok()?;
-    u64::from_str_radix(text.trim_matches(['\0', ' ']), 8).ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn disks_are_found_in_an_ova() {
-        let dir = tempfile::tempdir().unwrap();
-        for (name, length) in [("vm.ovf", 33), ("disk.VMDK", 1000), ("vm.mf", 7)] {
-            std::fs::write(dir.path().join(name), vec![b'x'; length]).unwrap();
+        if driver == "vmdk" {
+            vmdk::embedded_descriptor(&segment.read(0, 512).map_err(unreadable)?).map_err(|why| {
+                Failure::usage(format!("cannot convert {name}: {why}"))
+                    .next("If you trust it, convert it in its directory: qemu-img convert -f vmdk -O qcow2 FILE disk.qcow2")
+            })?;
         }
-        let ova = dir.path().join("a.ova");
-        let mut tar = std::process::Command::new("tar");
-        tar.args(["--format=ustar", "-cf"]).arg(&ova).arg("-C").arg(dir.path()).args([
-            "vm.ovf",
-            "disk.VMDK",
-            "vm.mf",
-        ]);
-        assert!(tar.status().unwrap().success());
-        let found = appliance_disks(&ova).unwrap();
-        assert_eq!(found, [ArchiveMember { name: "disk.VMDK".to_owned(), offset: 1536, size_bytes: 1000 }]);
-        assert_eq!(std::fs::read(&ova).unwrap()[1536], b'x');
-        std::fs::write(&ova, "no archive").unwrap();
-        assert_eq!(appliance_disks(&ova).unwrap(), []);
+        let options = qemu_options(driver, segment)?;
+        let parts = if driver == "raw" { Vec::new() } else { vec![(options.clone(), segment.clone())] };
+        Ok(QemuImage { name: name.to_owned(), options, parts, _scratch: None })
+    }
+
+    /// Runs a command of `qemu-img` on the disk that `options` describe, and returns its output.
+    async fn run(&self, command: &[&str], options: &Value, target: Option<&OsStr>) -> Result<Vec<u8>> {
+        let mut program = Command::new(PROGRAM);
+        program
+            .args(command)
+            .arg(format!("json:{options}"))
+            .args(target)
+            .stdin(Stdio::null())
+            .kill_on_drop(true);
+        let output = program.output().await.map_err(|error| {
+            Failure::usage(format!("cannot start {PROGRAM} to convert {}: {error}", self.name))
+                .next("Install it; on Debian it is in qemu-utils")
+        })?;
+        if output.status.success() {
+            return Ok(output.stdout);
+        }
+        // QEMU repeats the options before the cause.
+        let stderr = String::from_utf8_lossy(&output.stderr).replace(&format!("json:{options}"), "the disk");
+        let first = stderr.lines().next().unwrap_or_default().trim_start_matches("qemu-img: ");
+        let why = sanitise(&first.chars().take(300).collect::<String>());
+        Err(Failure::usage(format!("{PROGRAM} cannot convert {}: {why}", self.name)).next(
+            "Check that the file is complete and not in use, and that there is enough free space; TMPDIR sets the directory for the converted disk",
+        ))
+    }
+
+    /// Returns the size of the disk. Refuses one that lacks data, for which `qemu-img` would silently read zeros.
+    pub(crate) async fn inspect(&self) -> Result<u64> {
+        // This command does not accept the options of backing files.
+        let mut top = self.options.clone();
+        let is_single = top["backing"].take().is_null();
+        let info = self.run(&["info", "--output=json"], &top, None).await?;
+        let info: Value = serde_json::from_slice(&info).unwrap_or_default();
+        let backing = info["backing-filename"].as_str().filter(|name| !name.is_empty());
+        if let Some(backing) = backing.filter(|_| is_single) {
+            return Err(Failure::usage(format!(
+                "{} is an overlay that depends on the backing file {backing:?}",
+                self.name
+            ))
+            .next("Flatten it next to its backing file: qemu-img convert -O qcow2 FILE whole.qcow2"));
+        }
+        let size_bytes = info["virtual-size"].as_u64().unwrap_or(0);
+        if size_bytes > rempart_foreign_vm::MAX_DISK_BYTES {
+            let most = bytes(rempart_foreign_vm::MAX_DISK_BYTES);
+            return Err(Failure::usage(format!("the disk in {} is larger than {most}", self.name))
+                .next("Check that this is the right file"));
+        }
+        for (options, segment) in &self.parts {
+            let map = self.run(&["map", "--output=json"], options, None).await?;
+            let extents: Vec<Extent> = serde_json::from_slice(&map).map_err(|error| {
+                Failure::failed(format!("cannot parse the output of {PROGRAM} for {}: {error}", self.name))
+            })?;
+            let end = |extent: &Extent| Some(extent.offset?.saturating_add(extent.length));
+            let needed = extents.iter().filter(|extent| extent.data).filter_map(end).max().unwrap_or(0);
+            if needed > segment.size_bytes {
+                return Err(truncated(&self.name, needed - segment.size_bytes));
+            }
+        }
+        Ok(size_bytes)
+    }
+
+    /// Writes the disk to a temporary file.
+    pub(crate) async fn convert(&self, screen: &Screen, format: FileFormat) -> Result<TempPath> {
+        let _work = screen.progress(&format!("converting {}", self.name));
+        self.inspect().await?;
+        let target = temporary_file()?.into_temp_path();
+        self.run(&["convert", "-O", format.name()], &self.options, Some(target.as_os_str())).await?;
+        Ok(target)
     }
 }

@@ -11,11 +11,12 @@ use std::path::{Path, PathBuf};
 use clap::ValueEnum;
 use rempart_decompress::CompressionFormat;
 use sha2::{Digest as _, Sha256};
-use tempfile::{NamedTempFile, TempPath};
+use tempfile::{NamedTempFile, TempDir, TempPath};
 
 use super::content::{Content, ForeignFormat};
-use super::convert::{self, ArchiveMember};
-use super::unpack;
+use super::convert::{self, QemuImage};
+use super::segment::{Segment, archive_members, has_extension};
+use super::unpack::{self, decompression_failure};
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::screen::Screen;
 
@@ -24,7 +25,7 @@ const APPLIANCE: ForeignFormat =
 
 /// A disk format that the server accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum FileFormat {
+pub(crate) enum FileFormat {
     /// Raw disk image
     Raw,
     /// QEMU copy-on-write
@@ -32,7 +33,7 @@ pub(super) enum FileFormat {
 }
 
 impl FileFormat {
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             FileFormat::Raw => "raw",
             FileFormat::Qcow2 => "qcow2",
@@ -55,14 +56,14 @@ enum SourceDisk {
     /// The image of a CD or DVD, which is uploaded as a raw file.
     Iso,
     /// Needs conversion, and may be inside an archive.
-    Foreign(ForeignFormat, Option<ArchiveMember>),
+    Foreign(ForeignFormat, Option<Segment>),
 }
 
 /// A disk that is ready for upload.
 #[derive(Debug)]
 pub(crate) struct DiskFile {
-    pub(super) path: PathBuf,
-    pub(super) format: FileFormat,
+    pub(crate) path: PathBuf,
+    pub(crate) format: FileFormat,
     pub(super) is_iso: bool,
     /// Size of the file.
     pub(super) size_bytes: u64,
@@ -76,19 +77,19 @@ impl SourceFile {
     /// Inspects the file, and rejects an unsupported one before any request is sent.
     pub(super) fn open(screen: &Screen, path: &Path, stated: Option<FileFormat>) -> Result<SourceFile> {
         let fail = |error| Failure::file("read", path, &error);
-        let mut file = File::open(path).map_err(fail)?;
-        let metadata = file.metadata().map_err(fail)?;
+        let metadata = path.metadata().map_err(fail)?;
         if !metadata.is_file() || metadata.len() == 0 {
             return Err(Failure::usage(format!("{} is not a disk file", path.display()))
                 .next("Specify a regular file that is not empty"));
         }
-        let mut content = Content::of_file(&mut file, metadata.len()).map_err(fail)?;
+        let file = Segment::whole(path).map_err(fail)?;
+        let mut content = Content::of(&file).map_err(fail)?;
         let mut packing = None;
         if let Content::Compressed(compression) = content {
             packing = Some(compression);
             content = Content::detect(
-                &unpack::read_header(path, compression)
-                    .map_err(|error| decompression_failure(path, &error))?,
+                &unpack::read_header(&file, compression)
+                    .map_err(|error| decompression_failure(&path.display().to_string(), &error))?,
             );
         }
         let disk = match content {
@@ -125,24 +126,6 @@ impl SourceFile {
         Ok(SourceFile { path: path.to_owned(), compression: packing, disk })
     }
 
-    /// Opens the named disk of an appliance.
-    pub(crate) fn in_appliance(path: &Path, name: &str) -> Result<SourceFile> {
-        let disks = convert::appliance_disks(path).map_err(|error| Failure::file("read", path, &error))?;
-        let Some(disk) = disks.into_iter().find(|disk| disk.name.trim_start_matches("./") == name) else {
-            return Err(Failure::usage(format!("{} has no plain VMDK disk {name:?}", path.display()))
-                .next("Extract it (tar -xf FILE) and import its .ovf file"));
-        };
-        if !convert::is_installed() {
-            return Err(Failure::usage(format!("{} is {}", path.display(), APPLIANCE.name))
-                .next("Install qemu-img to convert it; on Debian it is in qemu-utils"));
-        }
-        Ok(SourceFile {
-            path: path.to_owned(),
-            compression: None,
-            disk: SourceDisk::Foreign(APPLIANCE, Some(disk)),
-        })
-    }
-
     /// Opens a disk. `format` is QEMU's name for its format, or empty.
     pub(crate) fn of_disk(screen: &Screen, path: &Path, format: &str) -> Result<SourceFile> {
         SourceFile::open(screen, path, FileFormat::from_str(format, true).ok())
@@ -150,77 +133,62 @@ impl SourceFile {
 
     /// Decompresses and converts the disk as needed.
     pub(crate) async fn prepare(&self, screen: &Screen) -> Result<DiskFile> {
-        let (mut path, mut temp_file) = (self.path.clone(), None);
-        if let Some(packing) = self.compression {
-            let unpacked = self.decompress(screen, packing).await?;
-            path = unpacked.to_path_buf();
-            temp_file = Some(unpacked);
+        let whole = |path: &Path| Segment::whole(path).map_err(|error| Failure::file("read", path, &error));
+        let (name, mut file, mut staged) = (self.path.display().to_string(), whole(&self.path)?, None);
+        if self.compression.is_some() {
+            file = whole(
+                staged.insert(unpack::stage(screen, &name, &[file], self.compression, u64::MAX).await?),
+            )?;
         }
-        let format = match &self.disk {
-            SourceDisk::Plain(format) => *format,
-            SourceDisk::Iso => FileFormat::Raw,
+        let disk = match &self.disk {
+            SourceDisk::Plain(format) => DiskFile::open(&file.path, *format, staged)?,
+            SourceDisk::Iso => {
+                DiskFile { is_iso: true, ..DiskFile::open(&file.path, FileFormat::Raw, staged)? }
+            }
             SourceDisk::Foreign(foreign, member) => {
-                let converted = temporary_file()?.into_temp_path();
-                convert::convert(screen, &path, (*foreign, member.as_ref()), &converted).await?;
-                path = converted.to_path_buf();
-                temp_file = Some(converted);
-                FileFormat::Qcow2
+                DiskFile::converted(
+                    screen,
+                    &QemuImage::single(&name, foreign.driver, member.as_ref().unwrap_or(&file))?,
+                )
+                .await?
             }
         };
-        let fail = |error| Failure::file("read", &path, &error);
-        let mut file = File::open(&path).map_err(fail)?;
-        let size_bytes = file.metadata().map_err(fail)?.len();
-        let virtual_size_bytes = match Content::of_file(&mut file, size_bytes).map_err(fail)? {
-            Content::Qcow2 { virtual_size_bytes } if format == FileFormat::Qcow2 => virtual_size_bytes,
-            _ => size_bytes,
-        };
-        if virtual_size_bytes == 0 {
-            let why = format!("the disk in {} has a size of 0 bytes", self.path.display());
-            return Err(Failure::usage(why).next("Create or export the file again"));
+        if disk.virtual_size_bytes == 0 {
+            return Err(Failure::usage(format!("the disk in {name} has a size of 0 bytes"))
+                .next("Create or export the file again"));
         }
-        let is_iso = self.disk == SourceDisk::Iso;
-        Ok(DiskFile { path, format, is_iso, size_bytes, virtual_size_bytes, _temp_file: temp_file })
-    }
-
-    async fn decompress(&self, screen: &Screen, packing: CompressionFormat) -> Result<TempPath> {
-        let packed_bytes = std::fs::metadata(&self.path).map_or(0, |metadata| metadata.len());
-        let bar = screen.bytes("decompressing", packed_bytes);
-        let (path, count) = (self.path.clone(), bar.clone());
-        let mut target = temporary_file()?;
-        let unpacked = tokio::task::spawn_blocking(move || {
-            unpack::unpack(&path, packing, target.as_file_mut(), |length| count.inc(length)).map(|()| target)
-        });
-        let unpacked = unpacked.await.map_err(|error| Failure::failed(error.to_string()))?;
-        screen.clear();
-        unpacked.map(NamedTempFile::into_temp_path).map_err(|error| decompression_failure(&self.path, &error))
+        Ok(disk)
     }
 }
 
-/// Creates a temporary file for an intermediate disk. It can be large, and `/tmp` is often in memory.
-fn temporary_file() -> Result<NamedTempFile> {
+/// Creates a temporary file for an intermediate disk.
+pub(crate) fn temporary_file() -> Result<NamedTempFile> {
+    create_temporary(|builder, directory| builder.tempfile_in(directory))
+}
+
+pub(crate) fn temporary_directory() -> Result<TempDir> {
+    create_temporary(|builder, directory| builder.tempdir_in(directory))
+}
+
+/// Creates something in `TMPDIR`, or else in `/var/tmp`. Disks can be large, and `/tmp` is often in memory.
+fn create_temporary<T>(
+    create: impl FnOnce(&tempfile::Builder<'_, '_>, &Path) -> std::io::Result<T>,
+) -> Result<T> {
     let directory = std::env::var_os("TMPDIR").map_or_else(|| PathBuf::from("/var/tmp"), PathBuf::from);
-    let created = tempfile::Builder::new().prefix("rempart-").tempfile_in(&directory);
-    created.map_err(|error| {
+    create(tempfile::Builder::new().prefix("rempart-"), &directory).map_err(|error| {
         Failure::file("create a file in", &directory, &error).next("Set TMPDIR to another directory")
     })
 }
 
-fn decompression_failure(path: &Path, error: &std::io::Error) -> Failure {
-    let failure = Failure::usage(format!("cannot decompress {}: {error}", path.display()));
-    match error.kind() {
-        std::io::ErrorKind::StorageFull => failure.next("Set TMPDIR to a directory with more free space"),
-        _ => failure.next("Check that the file is complete"),
-    }
-}
-
 fn appliance(path: &Path) -> Result<SourceDisk> {
-    let disks = convert::appliance_disks(path).map_err(|error| Failure::file("read", path, &error))?;
+    let mut disks = archive_members(path).map_err(|error| Failure::file("read", path, &error))?;
+    disks.retain(|(name, _)| has_extension(name, "vmdk"));
     match &disks[..] {
-        [disk] => Ok(SourceDisk::Foreign(APPLIANCE, Some(disk.clone()))),
+        [(_, disk)] => Ok(SourceDisk::Foreign(APPLIANCE, Some(disk.clone()))),
         [] => Err(Failure::usage(format!("{} is an archive without a VMDK disk", path.display()))
             .next("Extract it (tar -xf FILE) and pass the disk file")),
         several => {
-            let names: Vec<_> = several.iter().map(|disk| disk.name.as_str()).collect();
+            let names: Vec<_> = several.iter().map(|(name, _)| name.as_str()).collect();
             let message = format!("{} has several disks: {}", path.display(), names.join(", "));
             Err(Failure::usage(message).next(
                 "Extract it (tar -xf FILE) and upload each disk, or create an instance with all of \
@@ -320,6 +288,31 @@ pub(crate) async fn sha256_of_parts(
 }
 
 impl DiskFile {
+    /// Opens a file that the server accepts. `temp_file` is its guard, if it is temporary.
+    pub(crate) fn open(path: &Path, format: FileFormat, temp_file: Option<TempPath>) -> Result<DiskFile> {
+        let fail = |error| Failure::file("read", path, &error);
+        let file = Segment::whole(path).map_err(fail)?;
+        let virtual_size_bytes = match Content::of(&file).map_err(fail)? {
+            Content::Qcow2 { virtual_size_bytes } if format == FileFormat::Qcow2 => virtual_size_bytes,
+            _ => file.size_bytes,
+        };
+        Ok(DiskFile {
+            path: file.path,
+            format,
+            is_iso: false,
+            size_bytes: file.size_bytes,
+            virtual_size_bytes,
+            _temp_file: temp_file,
+        })
+    }
+
+    /// Converts a disk to qcow2.
+    pub(crate) async fn converted(screen: &Screen, image: &QemuImage) -> Result<DiskFile> {
+        let converted = image.convert(screen, FileFormat::Qcow2).await?;
+        let path = converted.to_path_buf();
+        DiskFile::open(&path, FileFormat::Qcow2, Some(converted))
+    }
+
     /// Returns the hexadecimal SHA-256 of the file.
     pub(crate) async fn digest(&self, screen: &Screen) -> Result<String> {
         sha256(screen, "computing SHA-256", &self.path, self.size_bytes).await

@@ -1,19 +1,24 @@
-//! Decompresses xz, gzip and zstd images, as distributions publish them, into a sparse file.
+//! Decompresses xz, gzip and zstd images, as distributions publish them, and joins the chunks of a disk, into a sparse file.
 
 use std::fs::File;
-use std::io::{Read, Result, Seek as _, SeekFrom, Write as _};
-use std::path::Path;
+use std::io::{Error, ErrorKind, Read, Result, Seek as _, SeekFrom, Write as _};
 
 use rempart_decompress::CompressionFormat;
+use tempfile::TempPath;
 
 use super::content::WINDOW;
+use super::file::temporary_file;
+use super::segment::{Concatenation, Segment};
+use crate::plumbing::failure::{self, Failure};
+use crate::plumbing::screen::Screen;
 
 /// Size of each write; an all-zero block is skipped.
 const BLOCK_SIZE: usize = 64 << 10;
+static ZEROS: [u8; BLOCK_SIZE] = [0; BLOCK_SIZE];
 
 /// A file reader that reports the bytes read.
 struct CountingReader<F> {
-    file: File,
+    file: Concatenation,
     count: F,
 }
 
@@ -25,30 +30,55 @@ impl<F: FnMut(u64)> Read for CountingReader<F> {
     }
 }
 
-/// Opens a decompressing reader for `path`; `count` receives the number of compressed bytes read.
-fn reader<'a>(
-    path: &Path,
-    packing: CompressionFormat,
+/// Opens segments as one stream, and decompresses that. `count` receives the number of compressed bytes read.
+pub(crate) fn open_segments<'a>(
+    segments: &[Segment],
+    packing: Option<CompressionFormat>,
     count: impl FnMut(u64) + 'a,
-) -> Result<Box<dyn Read + 'a>> {
-    Ok(packing.reader(CountingReader { file: File::open(path)?, count }))
+) -> Box<dyn Read + 'a> {
+    let reader = CountingReader { file: Concatenation::of(segments), count };
+    match packing {
+        Some(packing) => packing.reader(reader),
+        None => Box::new(reader),
+    }
 }
 
 /// Returns the first bytes of the decompressed content.
-pub(super) fn read_header(path: &Path, packing: CompressionFormat) -> Result<Vec<u8>> {
+pub(super) fn read_header(file: &Segment, packing: CompressionFormat) -> Result<Vec<u8>> {
     let mut window = Vec::new();
-    reader(path, packing, |_| {})?.take(WINDOW).read_to_end(&mut window)?;
+    open_segments(std::slice::from_ref(file), Some(packing), |_| {}).take(WINDOW).read_to_end(&mut window)?;
     Ok(window)
 }
 
-/// Decompresses the file at `path` into `target`.
-pub(super) fn unpack(
-    path: &Path,
-    packing: CompressionFormat,
-    target: &mut File,
-    count: impl FnMut(u64),
-) -> Result<()> {
-    let mut decoder = reader(path, packing, count)?;
+/// Writes the joined and decompressed segments of the file `name` to a temporary file of at most `max_bytes`.
+pub(crate) async fn stage(
+    screen: &Screen,
+    name: &str,
+    segments: &[Segment],
+    packing: Option<CompressionFormat>,
+    max_bytes: u64,
+) -> failure::Result<TempPath> {
+    let label = if packing.is_some() { "decompressing" } else { "joining" };
+    let bar = screen.bytes(label, segments.iter().map(|segment| segment.size_bytes).sum());
+    let (segments, mut target) = (segments.to_vec(), temporary_file()?);
+    let unpacked = tokio::task::spawn_blocking(move || {
+        let reader = open_segments(&segments, packing, |length| bar.inc(length));
+        write_sparse(reader, target.as_file_mut(), max_bytes).map(|()| target.into_temp_path())
+    });
+    let unpacked = unpacked.await.map_err(|error| Failure::failed(error.to_string()))?;
+    screen.clear();
+    unpacked.map_err(|error| decompression_failure(name, &error))
+}
+
+pub(super) fn decompression_failure(name: &str, error: &Error) -> Failure {
+    let failure = Failure::usage(format!("cannot decompress {name}: {error}"));
+    match error.kind() {
+        ErrorKind::StorageFull => failure.next("Set TMPDIR to a directory with more free space"),
+        _ => failure.next("Check that the file is complete"),
+    }
+}
+
+fn write_sparse(mut decoder: impl Read, target: &mut File, max_bytes: u64) -> Result<()> {
     let mut piece = vec![0; BLOCK_SIZE];
     let mut length = 0;
     loop {
@@ -59,11 +89,14 @@ pub(super) fn unpack(
                 count => filled += count,
             }
         }
-        if piece[..filled].iter().any(|byte| *byte != 0) {
+        if piece[..filled] != ZEROS[..filled] {
             target.seek(SeekFrom::Start(length))?;
             target.write_all(&piece[..filled])?;
         }
         length += filled as u64;
+        if length > max_bytes {
+            return Err(Error::other("it is far larger than its disk"));
+        }
         if filled < BLOCK_SIZE {
             return target.set_len(length);
         }
@@ -76,6 +109,15 @@ mod tests {
 
     use super::*;
     use crate::commands::image::content::Content;
+
+    fn unpack(
+        path: &std::path::Path,
+        packing: CompressionFormat,
+        target: &mut File,
+        count: impl FnMut(u64),
+    ) -> Result<()> {
+        write_sparse(open_segments(&[Segment::whole(path)?], Some(packing), count), target, u64::MAX)
+    }
 
     /// Uses the compression tools that distributions use.
     #[test]
@@ -104,7 +146,11 @@ mod tests {
             for part in disk.chunks(3 << 20) {
                 file.write_all(&pack(part)).unwrap();
             }
-            assert_eq!(read_header(&path, packing).unwrap(), disk[..64 << 10], "{program}");
+            assert_eq!(
+                read_header(&Segment::whole(&path).unwrap(), packing).unwrap(),
+                disk[..64 << 10],
+                "{program}"
+            );
             let (mut decompressed, mut read) = (tempfile::tempfile().unwrap(), 0);
             unpack(&path, packing, &mut decompressed, |length| read += length).unwrap();
             assert_eq!(read, path.metadata().unwrap().len(), "{program}");

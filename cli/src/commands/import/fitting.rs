@@ -50,6 +50,12 @@ impl TargetCatalog {
         })
     }
 
+    /// Returns the CPUs and the GB of memory of the SKU that the body of an instance names.
+    pub(super) fn dimensions(&self, body: &Value) -> Option<(u64, u64)> {
+        let sku = self.sku(Kind::Instance, body)?;
+        sku.spec["vCPU"].as_u64().zip(sku.spec["ram"].as_u64())
+    }
+
     /// Returns the slowest storage SKU that is at least as fast as `old`, or else the fastest. Encrypted volumes stay encrypted.
     fn class(&self, volume: &Urn, old: StorageClass) -> Result<Option<&str>> {
         let all = self.storage.iter().map(|sku| (sku.metadata.name.as_str(), StorageClass::of(sku)));

@@ -4,7 +4,7 @@
 //! cloud-init binds the network configuration of an instance-id to MAC addresses, so the instance-id is kept only together with them.
 
 use std::collections::BTreeSet;
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::path::Path;
 
 use base64::Engine as _;
@@ -21,7 +21,7 @@ use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::session::referred;
 
 /// The size of the variable store of OVMF's 4 MB build, which hosts use.
-const STORE_BYTES: u64 = 540_672;
+const STORE_BYTES: usize = 540_672;
 const OLD_SERVER: &str = "the cloud is below cluster version 4";
 
 /// Keeps the serial of a disk. Returns the loss if that is impossible.
@@ -44,23 +44,34 @@ pub(super) fn keep_uefi_variables(
     path: &Path,
     keeps_identity: bool,
 ) -> Result<Option<String>> {
-    let unreadable = |error| Failure::file("read", path, &error);
+    let mut store = Vec::new();
+    let read =
+        std::fs::File::open(path).and_then(|file| file.take(STORE_BYTES as u64 + 1).read_to_end(&mut store));
+    read.map_err(|error| Failure::file("read", path, &error))?;
+    Ok(keep_variable_store(instance, &store, keeps_identity))
+}
+
+/// Keeps a UEFI variable store. Returns the loss if that is impossible.
+pub(super) fn keep_variable_store(body: &mut Value, store: &[u8], keeps_identity: bool) -> Option<String> {
     let why = if !keeps_identity {
         OLD_SERVER
-    } else if path.metadata().map_err(unreadable)?.len() != STORE_BYTES {
+    } else if store.len() != STORE_BYTES {
         "they are not from OVMF's 4 MB build"
     } else {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
-        let compressed =
-            std::fs::read(path).and_then(|store| encoder.write_all(&store)).and_then(|()| encoder.finish());
-        let encoded = STANDARD.encode(compressed.map_err(unreadable)?);
-        if encoded.len() <= MAX_UEFI_VARIABLES_BYTES {
-            set_entry(instance, "extensions", UEFI_VARIABLES, &encoded);
-            return Ok(None);
+        match encoder
+            .write_all(store)
+            .and_then(|()| encoder.finish())
+            .map(|compressed| STANDARD.encode(compressed))
+        {
+            Ok(encoded) if encoded.len() <= MAX_UEFI_VARIABLES_BYTES => {
+                set_entry(body, "extensions", UEFI_VARIABLES, &encoded);
+                return None;
+            }
+            _ => "they are too large",
         }
-        "they are too large"
     };
-    Ok(Some(lost_uefi_variables(why)))
+    Some(lost_uefi_variables(why))
 }
 
 pub(super) fn lost_uefi_variables(why: &str) -> String {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rempart_api::dry_run::MAX_WRITES;
 use rempart_api::portability::SERIAL;
 use rempart_api::tenancy::Countable;
-use rempart_api::{ErrorCode, Kind, Urn};
+use rempart_api::{ErrorCode, Kind, Problem, ProblemType, Urn};
 use serde_json::{Value, json};
 
 use crate::commands::apply;
@@ -54,17 +54,21 @@ pub(super) async fn check(session: &Session<'_>, writes: Vec<Write>) -> Result<(
     for batch in batches(&writes) {
         let sent: Vec<_> = batch.iter().map(|position| writes[*position].clone()).collect();
         let problems = batch.into_iter().zip(apply::dry_run_problems(session, &sent).await?.0);
-        refusals.extend(problems.filter_map(|(position, problem)| Some((position, problem?.detail))));
+        refusals.extend(problems.filter_map(|(position, problem)| Some((position, problem?))));
     }
     if refusals.is_empty() {
         return Ok(());
     }
-    let line = |(position, why): (&usize, &String)| {
-        format!("{} would be refused: {why}", full_name(&writes[*position].0))
+    let line = |(position, problem): (&usize, &Problem)| {
+        format!("{} would be refused: {}", full_name(&writes[*position].0), problem.detail)
     };
     let mut lines: Vec<_> = refusals.iter().take(MAX_LISTED).map(line).collect();
     lines.extend((refusals.len() > MAX_LISTED).then(|| format!("and {} more", refusals.len() - MAX_LISTED)));
-    Err(Failure::new(Exit::Refused, sanitise(&lines.join("; "))).next("Nothing was created"))
+    let forbidden = refusals.values().all(|problem| problem.class == ProblemType::Forbidden);
+    Err(Failure {
+        forbidden,
+        ..Failure::new(Exit::Refused, sanitise(&lines.join("; "))).next("Nothing was created")
+    })
 }
 
 /// Returns whether a workspace is known not to exist. A caller with permissions only inside it may not read it.

@@ -30,15 +30,20 @@ impl VolumeContent {
 
     /// Adds the size, the firmware and the import's mark to the body of the volume.
     pub(super) fn describe(&self, body: &mut Value, keeps_identity: bool) {
-        let least_gb = self.file.virtual_size_bytes.div_ceil(1 << 30).max(1);
-        body["spec"]["sizeGB"] = json!(body["spec"]["sizeGB"].as_u64().unwrap_or(0).max(least_gb));
-        let firmware = if self.uefi { "UEFI" } else { "BIOS" };
-        set_entry(body, "annotations", BOOT, firmware);
-        if keeps_identity {
-            set_entry(body, "extensions", FIRMWARE, firmware);
-        }
-        mark_as_imported(body, &self.mark());
+        describe(body, self.file.virtual_size_bytes, self.uefi, &self.mark(), keeps_identity);
     }
+}
+
+/// Adds a minimum size, the firmware and the import's mark to the body of a volume.
+pub(super) fn describe(body: &mut Value, size_bytes: u64, uefi: bool, mark: &str, keeps_identity: bool) {
+    let least_gb = size_bytes.div_ceil(1 << 30).max(1);
+    body["spec"]["sizeGB"] = json!(body["spec"]["sizeGB"].as_u64().unwrap_or(0).max(least_gb));
+    let firmware = if uefi { "UEFI" } else { "BIOS" };
+    set_entry(body, "annotations", BOOT, firmware);
+    if keeps_identity {
+        set_entry(body, "extensions", FIRMWARE, firmware);
+    }
+    mark_as_imported(body, mark);
 }
 
 pub(super) fn mark_of(sha256: &str) -> String {

@@ -9,20 +9,39 @@ use crate::commands::launch::find_sku;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::session::{Session, full_name};
 
-/// Creates a NIC in the default network for an instance that does not exist yet, and that network if necessary.
-pub(crate) async fn connect(session: &Session<'_>, instance: &Urn, zone: &str) -> Result<Option<Urn>> {
-    if session.find(instance).await?.is_some() {
-        return Ok(None);
-    }
-    let mut runner = LegacyRunner::new(session, Mode::Run);
-    let nic = runner.create_nic(instance, zone, &NetworkOptions::default()).await;
+/// Returns the spec of a NIC in a network. Creates the default network and the default security group if necessary.
+pub(crate) async fn prepare_nic(
+    session: &Session<'_>,
+    instance: &Urn,
+    zone: &str,
+    network: &str,
+) -> Result<Value> {
+    let (mut runner, mut options) = (LegacyRunner::new(session, Mode::Run), NetworkOptions::default());
+    options.name = Some(network.to_owned());
+    let spec = runner.nic_spec(instance, zone, &options).await;
     runner.created.iter().for_each(|urn| session.screen.note(&format!("Created {}.", full_name(urn))));
-    match nic {
-        Err(failure) if failure.forbidden => {
-            session.screen.note(&format!("warning: {}", without_network(instance, &failure)));
-            Ok(None)
-        }
-        nic => nic.map(Some),
+    Ok(super::without_empty_fields(&json!({ "spec": spec? }))["spec"].take())
+}
+
+/// Returns a subnet that serves `zone`; `None` if the default network must be completed first.
+pub(crate) async fn find_subnet(session: &Session<'_>, network: &Urn, zone: &str) -> Result<Option<Urn>> {
+    let (name, workspace) = (network.name(), network.workspace());
+    let subnets = Urn::in_network(Kind::Subnet, network.tenant(), workspace, name, "");
+    let existing = if name == DEFAULT_NETWORK {
+        session.find(network).await?
+    } else {
+        Some(session.get(network).await?)
+    };
+    let Some(existing) = existing else { return Ok(None) };
+    let serves_zone = |subnet: &ResourceView| {
+        subnet.metadata.deleted_at.is_none()
+            && ["", zone].contains(&subnet.spec["zone"].as_str().unwrap_or_default())
+    };
+    match session.list_at(&subnets).await?.into_iter().find(serves_zone) {
+        Some(subnet) => Ok(Some(subnets.with_name(&subnet.metadata.name))),
+        None if name == DEFAULT_NETWORK && owner(&existing) == Some(workspace) => Ok(None),
+        None => Err(Failure::new(Exit::NotFound, format!("network {name:?} has no subnet for zone {zone}"))
+            .next(format!("To list its subnets: rempart list subnets --network {name}"))),
     }
 }
 
@@ -105,6 +124,13 @@ impl LegacyRunner<'_> {
     }
 
     async fn create_nic(&mut self, instance: &Urn, zone: &str, options: &NetworkOptions) -> Result<Urn> {
+        let (nic, spec) =
+            (instance.sibling(Kind::Nic, instance.name()), self.nic_spec(instance, zone, options).await?);
+        self.ensure(&nic, &owned_by(instance.name(), spec)).await?;
+        Ok(nic)
+    }
+
+    async fn nic_spec(&mut self, instance: &Urn, zone: &str, options: &NetworkOptions) -> Result<Value> {
         let reference = |urn: &Urn| json!({ "resource": urn.to_string() });
         let network = instance.sibling(Kind::Network, options.name.as_deref().unwrap_or(DEFAULT_NETWORK));
         let subnet = self.subnet(&network, zone).await?;
@@ -131,40 +157,18 @@ impl LegacyRunner<'_> {
             self.ensure(&address, &body).await?;
             addresses.push(reference(&address));
         }
-        let nic = instance.sibling(Kind::Nic, instance.name());
-        let spec = json!({ "subnetRef": reference(&subnet), "securityGroupRefs": groups, "publicIpRefs": addresses });
-        self.ensure(&nic, &owned_by(instance.name(), spec)).await?;
-        Ok(nic)
+        Ok(json!({ "subnetRef": reference(&subnet), "securityGroupRefs": groups, "publicIpRefs": addresses }))
     }
 
     /// Returns a subnet that serves `zone`. Completes the default network, unless a user created it.
     async fn subnet(&mut self, network: &Urn, zone: &str) -> Result<Urn> {
-        let (session, name, workspace) = (self.session, network.name(), network.workspace());
-        let subnets = Urn::in_network(Kind::Subnet, network.tenant(), workspace, name, "");
-        let existing = if name == DEFAULT_NETWORK {
-            session.find(network).await?
-        } else {
-            Some(session.get(network).await?)
-        };
-        if let Some(existing) = existing {
-            let serves_zone = |subnet: &ResourceView| {
-                subnet.metadata.deleted_at.is_none()
-                    && ["", zone].contains(&subnet.spec["zone"].as_str().unwrap_or_default())
-            };
-            if let Some(subnet) = session.list_at(&subnets).await?.into_iter().find(serves_zone) {
-                return Ok(subnets.with_name(&subnet.metadata.name));
-            }
-            if name != DEFAULT_NETWORK || owner(&existing) != Some(workspace) {
-                return Err(Failure::new(
-                    Exit::NotFound,
-                    format!("network {name:?} has no subnet for zone {zone}"),
-                )
-                .next(format!("To list its subnets: rempart list subnets --network {name}")));
-            }
+        let (session, workspace) = (self.session, network.workspace());
+        if let Some(subnet) = find_subnet(session, network, zone).await? {
+            return Ok(subnet);
         }
         for (urn, spec) in parts(network, &find_sku(session, Kind::NetworkSku, None).await?, None) {
             self.create_or_find(&urn, &owned_by(workspace, spec)).await?;
         }
-        Ok(subnets.with_name(DEFAULT_NETWORK))
+        Ok(Urn::in_network(Kind::Subnet, network.tenant(), workspace, DEFAULT_NETWORK, DEFAULT_NETWORK))
     }
 }

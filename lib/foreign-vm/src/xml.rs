@@ -5,19 +5,21 @@ use quick_xml::events::{BytesStart, Event};
 
 /// Maximum nesting depth.
 const DEPTH: usize = 64;
+/// Maximum number of attributes of an element, which are searched linearly.
+const MAX_ATTRIBUTES: usize = 256;
 
 /// An XML element.
 #[derive(Debug, Default, Clone, PartialEq)]
-pub(super) struct Element {
-    pub(super) name: String,
+pub(crate) struct Element {
+    pub(crate) name: String,
     attributes: Vec<(String, String)>,
-    pub(super) text: String,
-    pub(super) children: Vec<Element>,
+    pub(crate) text: String,
+    pub(crate) children: Vec<Element>,
 }
 
 impl Element {
     /// Parses `text`, and returns its root element.
-    pub(super) fn parse(text: &str) -> Result<Element, String> {
+    pub(crate) fn parse(text: &str) -> Result<Element, String> {
         let mut reader = Reader::from_str(text);
         let mut open = vec![Element::default()];
         loop {
@@ -42,6 +44,11 @@ impl Element {
                         inner.text.push_str(&text);
                     }
                 }
+                Event::CData(text) => {
+                    if let Some(inner) = open.last_mut() {
+                        inner.text.push_str(&text);
+                    }
+                }
                 Event::GeneralRef(name) => {
                     let entity = format!("&{};", &*name);
                     let text = quick_xml::escape::unescape(&entity).map_err(|error| error.to_string())?;
@@ -60,6 +67,9 @@ impl Element {
     fn begin(start: &BytesStart<'_>) -> Result<Element, String> {
         let mut element = Element { name: local_name(start.name().as_ref()), ..Element::default() };
         for attribute in start.attributes() {
+            if element.attributes.len() == MAX_ATTRIBUTES {
+                return Err(format!("one of its elements has more than {MAX_ATTRIBUTES} attributes"));
+            }
             let attribute = attribute.map_err(|error| error.to_string())?;
             let value = quick_xml::escape::unescape(&attribute.value).map_err(|error| error.to_string())?;
             element.attributes.push((local_name(attribute.key.as_ref()), value.into_owned()));
@@ -68,28 +78,37 @@ impl Element {
     }
 
     /// Returns an attribute; empty if it is absent.
-    pub(super) fn attribute(&self, name: &str) -> &str {
+    pub(crate) fn attribute(&self, name: &str) -> &str {
         self.attributes.iter().find(|(key, _)| key == name).map_or("", |(_, value)| value)
     }
 
     /// Returns the first child of that name.
-    pub(super) fn child(&self, name: &str) -> Option<&Element> {
+    pub(crate) fn child(&self, name: &str) -> Option<&Element> {
         self.children.iter().find(|child| child.name == name)
     }
 
+    /// Returns the children of that name.
+    pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Element> {
+        self.children.iter().filter(move |child| child.name == name)
+    }
+
     /// Returns the text of the first child of that name; empty if there is none.
-    pub(super) fn text_of(&self, name: &str) -> &str {
+    pub(crate) fn text_of(&self, name: &str) -> &str {
         self.child(name).map_or("", |child| &child.text)
     }
 
     /// Returns all elements of that name below this one, in document order.
-    pub(super) fn descendants(&self, name: &str) -> Vec<&Element> {
-        let own = |child| std::iter::once(child).filter(|child: &&Element| child.name == name);
-        self.children.iter().flat_map(|child| own(child).chain(child.descendants(name))).collect()
+    pub(crate) fn descendants(&self, name: &str) -> Vec<&Element> {
+        let (mut found, mut open) = (Vec::new(), self.children.iter().rev().collect::<Vec<_>>());
+        while let Some(next) = open.pop() {
+            found.extend(Some(next).filter(|next| next.name == name));
+            open.extend(next.children.iter().rev());
+        }
+        found
     }
 
     /// Returns an attribute of the first child of that name; empty if either is absent.
-    pub(super) fn of_child(&self, name: &str, attribute: &str) -> &str {
+    pub(crate) fn of_child(&self, name: &str, attribute: &str) -> &str {
         self.child(name).map_or("", |child| child.attribute(attribute))
     }
 }

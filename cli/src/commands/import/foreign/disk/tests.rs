@@ -1,0 +1,132 @@
+use std::process::Command;
+
+use super::*;
+use crate::commands::image::archive_members;
+
+/// A directory `vm` with a disk of 2 MiB in `disk.raw`, beside a file `secret` that must never be read.
+struct Directory(tempfile::TempDir);
+
+impl Directory {
+    fn new(script: &str) -> Directory {
+        let directory = Directory(tempfile::tempdir().unwrap());
+        let setup = "yes secret | head -c 2M >secret; mkdir vm; cd vm; seq 200000 >disk.raw; truncate -s 2M disk.raw
+            vmdk() { qemu-img convert -f raw -O vmdk -o subformat=$1 disk.raw \"$2\"; }
+            flat() { printf '# Disk DescriptorFile\\ncreateType=\"vmfs\"\\nRW 4096 FLAT \"%s\" 0\\n' \"$1\"; }";
+        let output = Command::new("sh")
+            .args(["-ec", &format!("{setup}\n{script}")])
+            .current_dir(&directory.0)
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+        directory
+    }
+
+    /// Imports a disk, and returns whether it has the content of `disk.raw`. `ARCHIVE:NAME` is a member of an archive.
+    async fn import(&self, name: &str, reference: FileReference) -> Result<bool> {
+        let vm = self.0.path().join("vm");
+        let (files, name) = match name.split_once(".ova:") {
+            None => (FileSet::Directory(vm.clone()), name),
+            Some((archive, name)) => {
+                let members = archive_members(&vm.join(format!("{archive}.ova"))).unwrap();
+                (FileSet::Archive(std::sync::Arc::new(members.into_iter().collect()), String::new()), name)
+            }
+        };
+        let data = DiskData::find(
+            &files,
+            &FileReference { location: name.into(), names: vec![name.into()], ..reference },
+        )?;
+        assert_eq!(data.inspect(&Screen::new(), 2 << 20).await?, 2 << 20, "{name}");
+        let file = data.prepare(&Screen::new(), 2 << 20).await?;
+        let mut compare = Command::new("qemu-img");
+        compare
+            .args(["compare", "-q", "-f", file.format.name(), "-F", "raw"])
+            .arg(&file.path)
+            .arg(vm.join("disk.raw"));
+        Ok(compare.status().unwrap().success())
+    }
+}
+
+fn chunked(size_bytes: Option<u64>) -> FileReference {
+    FileReference { chunk_bytes: Some(100_000), size_bytes, ..FileReference::default() }
+}
+
+#[tokio::test]
+async fn disks_arrive_intact_however_they_are_stored() {
+    let long = "long-".repeat(25);
+    let directory = Directory::new(&format!(
+        "vmdk monolithicSparse base.vmdk
+        qemu-img create -q -f vmdk -o subformat=twoGbMaxExtentSparse -b base.vmdk -F vmdk middle.vmdk
+        qemu-io -c 'write -P 1 0 128k' middle.vmdk; qemu-io -f raw -c 'write -P 1 0 128k' disk.raw
+        qemu-img create -q -f vmdk -b \"$PWD/middle.vmdk\" -F vmdk top.vmdk
+        qemu-io -c 'write -P 2 64k 512' top.vmdk; qemu-io -f raw -c 'write -P 2 64k 512' disk.raw
+        vmdk streamOptimized stream.vmdk; vmdk monolithicFlat 'a b.vmdk'; vmdk twoGbMaxExtentSparse split.vmdk
+        gzip -k stream.vmdk; split -d -a 9 -b 100000 stream.vmdk.gz chunks.vmdk.; cp stream.vmdk {long}.vmdk
+        flat disk.raw >raw.vmdk; tar --format=pax -cf all.ova ./stream.vmdk.gz chunks.vmdk.* {long}.vmdk raw.vmdk disk.raw"
+    ));
+    let in_archive = ["stream.vmdk.gz", "chunks.vmdk", &format!("{long}.vmdk"), "raw.vmdk"]
+        .map(|name| format!("all.ova:{name}"));
+    for name in ["top.vmdk", "stream.vmdk", "a b.vmdk", "split.vmdk", "chunks.vmdk"]
+        .into_iter()
+        .chain(in_archive.iter().map(String::as_str))
+    {
+        assert!(directory.import(name, chunked(None)).await.unwrap(), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn header_that_a_guest_wrote_on_its_raw_disk_is_only_data() {
+    let directory = Directory::new("flat ../secret | dd of=disk.raw conv=notrunc; cp disk.raw a");
+    let raw = || FileReference { format: DiskFormat::ByExtension, ..FileReference::default() };
+    assert!(directory.import("a", raw()).await.unwrap());
+    let directory =
+        Directory::new("qemu-img create -f qcow2 -b ../secret -F raw b; truncate -s 2M b; cp b disk.raw");
+    assert!(directory.import("b", raw()).await.unwrap());
+}
+
+#[tokio::test]
+async fn files_outside_the_directory_and_incomplete_disks_are_refused() {
+    let directory = Directory::new(
+        "flat ../secret >up.vmdk; flat \"$PWD/../secret\" >absolute.vmdk; ln -s ../secret link.raw; flat link.raw >link.vmdk
+        cp ../secret .key.raw; flat .key.raw >hidden.vmdk; mkfifo pipe.raw
+        qemu-img create -f qcow2 -b ../secret -F raw overlay.qcow2
+        qemu-img create -f qcow2 -o data_file=data,data_file_raw=on external.qcow2 2M
+        vmdk monolithicSparse ../base.vmdk; qemu-img create -f vmdk -b ../base.vmdk -F vmdk orphan.vmdk
+        vmdk monolithicSparse old.vmdk; qemu-img create -f vmdk -b old.vmdk -F vmdk stale.vmdk; qemu-io -c 'write 0 512' old.vmdk
+        printf '# Disk DescriptorFile\\nCID=1\\nparentCID=1\\nparentFileNameHint=\"loop.vmdk\"\\nRW 1 FLAT \"disk.raw\" 0' >loop.vmdk
+        vmdk twoGbMaxExtentSparse nested.vmdk; dd if=/dev/zero of=nested-s001.vmdk bs=1 seek=12 count=8 conv=notrunc
+        vmdk twoGbMaxExtentSparse split.vmdk; vmdk monolithicFlat flat.vmdk; vmdk monolithicSparse sparse.vmdk; vmdk streamOptimized stream.vmdk
+        tar -cf cut.ova stream.vmdk; split -d -a 9 -b 100000 disk.raw gap.raw.; split -d -a 9 -b 100000 disk.raw end.raw.
+        rm gap.raw.000000001 end.raw.000000020; truncate -s 200k cut.ova split-s001.vmdk flat-flat.vmdk sparse.vmdk stream.vmdk
+        head -c 69M /dev/zero | zstd >bomb.vmdk",
+    );
+    for (name, word) in [
+        ("../secret", "is not in"),
+        ("link.raw", "not a regular file inside"),
+        ("pipe.raw", "not a regular file inside"),
+        ("up.vmdk", "extent ../secret is not in"),
+        ("absolute.vmdk", "secret is not in"),
+        ("link.vmdk", "not a regular file inside"),
+        ("hidden.vmdk", "is not in"),
+        ("overlay.qcow2", "backing file"),
+        ("external.qcow2", "in another file"),
+        ("orphan.vmdk", "snapshot of base.vmdk"),
+        ("stale.vmdk", "has changed since"),
+        ("loop.vmdk", "more than 32 snapshots"),
+        ("nested.vmdk", "in other files"),
+        ("split.vmdk", "truncated"),
+        ("flat.vmdk", "truncated"),
+        ("sparse.vmdk", "truncated"),
+        ("stream.vmdk", "the file is complete"),
+        ("cut.ova:stream.vmdk", "truncated"),
+        ("gap.raw", "gap.raw.000000001 is not in"),
+        ("end.raw", "end.raw.000000020 is not in"),
+        ("bomb.vmdk", "far larger"),
+    ] {
+        let why = directory
+            .import(name, chunked((name == "end.raw").then_some(2 << 20)))
+            .await
+            .expect_err(name)
+            .text;
+        assert!(why.contains(word), "{name}: {why}");
+    }
+}

@@ -1,0 +1,223 @@
+//! The instance for a foreign guest: plans it, prints what the guest gets and loses, and creates it.
+
+use rempart_api::hardware::{HardwareProfile, PROFILE, SMBIOS_UUID};
+use rempart_api::{Kind, Reference, Urn};
+use rempart_foreign_vm::Guest;
+use serde_json::{Value, json};
+
+use super::backup::{Backup, Unpacked};
+use super::disk::MAX_STATE_BYTES;
+use super::network::{self, MAX_NICS, PlannedNic};
+use super::volumes::{Origin, PlannedVolume};
+use super::{Context, firmware, hardware};
+use crate::commands::import::{identity, set_entry};
+use crate::commands::launch::find_sku;
+use crate::plumbing::failure::Result;
+use crate::plumbing::screen::sanitise;
+use crate::plumbing::session::full_name;
+
+/// An instance that an import creates.
+pub(super) struct PlannedInstance {
+    pub(super) urn: Urn,
+    pub(super) body: Value,
+    pub(super) guest: Guest,
+    pub(super) profile: HardwareProfile,
+    /// The boot volume comes first, unless a disk has an obstacle.
+    pub(super) volumes: Vec<PlannedVolume>,
+    pub(super) nics: Vec<PlannedNic>,
+}
+
+impl PlannedInstance {
+    /// Plans the instance, and prints the plan. Adds each reason against its import to `obstacles`, so that the user sees them all.
+    pub(super) async fn new(
+        context: &Context<'_>,
+        urn: Urn,
+        guest: Guest,
+        obstacles: &mut Vec<String>,
+    ) -> Result<PlannedInstance> {
+        let closest =
+            if context.has_profiles { hardware::closest_profile(&guest) } else { HardwareProfile::default() };
+        let profile = context.options.hardware_profile.unwrap_or(closest);
+        let nics = guest
+            .nics
+            .iter()
+            .enumerate()
+            .map(|(position, nic)| PlannedNic::new(context, &urn, position, nic))
+            .collect();
+        let body = json!({ "spec": { "zone": context.catalog.first_zone()? } });
+        let mut instance = PlannedInstance { urn, body, guest, profile, volumes: Vec::new(), nics };
+        instance.add_hardware(context, obstacles).await?;
+        let mut losses = instance.add_volumes(context, obstacles).await?;
+        for nic in &instance.nics {
+            context.print(&nic.describe(hardware::nic_model(profile)))?;
+        }
+        if instance.nics.len() > MAX_NICS {
+            let (name, count) = (instance.urn.name(), instance.nics.len());
+            obstacles.push(format!(
+                "{name} has {count} NICs, but an instance has at most {MAX_NICS}. Leave some out with --omit"
+            ));
+        }
+        losses.extend(hardware::losses(&instance.guest, profile));
+        losses.extend(firmware::losses(&instance));
+        losses.extend(instance.identity_losses(context));
+        losses.iter().try_for_each(|loss| context.print(&format!("- without {loss}")))?;
+        Ok(instance)
+    }
+
+    async fn add_hardware(&mut self, context: &Context<'_>, obstacles: &mut Vec<String>) -> Result<()> {
+        let (guest, vcpus, memory_gb) = (&self.guest, self.guest.vcpus, hardware::memory_gb(&self.guest));
+        let sku = match &context.options.sku {
+            Some(name) => find_sku(context.session, Kind::InstanceSku, Some(name)).await?,
+            None => context.catalog.size(vcpus, memory_gb).map(str::to_owned).unwrap_or_else(|failure| {
+                obstacles.push(failure.next("To use a smaller one, add --sku").text);
+                "none".to_owned()
+            }),
+        };
+        self.body["spec"]["skuRef"] = json!({ "resource": format!("skus/{sku}") });
+        let (name, firmware) = (full_name(&self.urn), if guest.uefi { "UEFI" } else { "BIOS" });
+        context.print(&format!(
+            "{name} will be created with {vcpus} CPUs, {memory_gb} GB of memory (SKU {sku}), {firmware}, and:"
+        ))?;
+        let offered = context
+            .catalog
+            .dimensions(&self.body)
+            .filter(|offered| *offered != (vcpus.into(), memory_gb.into()));
+        if let Some((vcpus, memory_gb)) = offered {
+            context.print(&format!("- the {vcpus} CPUs and {memory_gb} GB of that SKU instead"))?;
+        }
+        if !context.has_profiles {
+            return Ok(());
+        }
+        // Hosts with older agents accept an instance only without these extensions.
+        if self.profile != HardwareProfile::default() {
+            set_entry(&mut self.body, "extensions", PROFILE, self.profile.name());
+        }
+        let extras = match (
+            self.profile.is_windows(),
+            guest.uefi,
+            guest.secure_boot || guest.uefi_variables.is_some(),
+        ) {
+            (false, ..) => "",
+            (true, false, _) => ", with a TPM",
+            (true, true, true) => ", with Secure Boot and a TPM",
+            (true, true, false) => ", with a TPM and Secure Boot, which the guest has not used so far",
+        };
+        context.print(&format!("- the hardware profile {}{extras}", self.profile.name()))?;
+        if let Some(uuid) = guest.smbios_uuid {
+            set_entry(&mut self.body, "extensions", SMBIOS_UUID, &uuid.to_string());
+            context.print(&format!("- the SMBIOS UUID {uuid}"))?;
+        }
+        Ok(())
+    }
+
+    /// Plans the volumes, and returns the disk serials that are lost.
+    async fn add_volumes(
+        &mut self,
+        context: &Context<'_>,
+        obstacles: &mut Vec<String>,
+    ) -> Result<Vec<String>> {
+        let (disks, mut losses) = (&self.guest.disks, Vec::new());
+        for (position, disk) in disks.iter().enumerate() {
+            let (label, bus) = (&disk.label, hardware::bus(self.profile, position).name());
+            match PlannedVolume::new(context, &self.urn, &self.guest, position, &self.volumes).await {
+                Ok(mut volume) => {
+                    context.catalog.check_encrypted_upload(
+                        &volume.urn,
+                        &volume.body,
+                        context.keeps_identity,
+                    )?;
+                    losses.extend(identity::keep_serial(
+                        &mut volume.body,
+                        &disk.serial,
+                        context.keeps_identity,
+                    ));
+                    context.print(&volume.describe(bus))?;
+                    self.volumes.push(volume);
+                }
+                Err(failure) => {
+                    context.print(&format!("- disk {label}, which cannot be imported yet"))?;
+                    let next = format!(
+                        "Name its file with --disk {label}=FILE, or leave it out with --omit {label}"
+                    );
+                    obstacles.push(sanitise(&format!(
+                        "disk {label} of {}: {}",
+                        self.urn.name(),
+                        failure.next(next).text
+                    )));
+                }
+            }
+        }
+        if !self.guest.has_boot_order && disks.iter().any(|disk| disk.bus != disks[0].bus) {
+            context.print(&format!(
+                "- {} as the boot disk, although the source names none; --boot-disk chooses another",
+                disks[0].label
+            ))?;
+        }
+        let devices: Vec<Value> = self
+            .volumes
+            .iter()
+            .map(|volume| json!({ "deviceRef": Reference::to_urn(&volume.urn) }))
+            .collect();
+        (self.body["spec"]["bootVolume"], self.body["spec"]["dataVolumes"]) =
+            (json!(devices.first()), json!(devices.get(1..)));
+        Ok(losses)
+    }
+
+    fn identity_losses(&self, context: &Context<'_>) -> Vec<String> {
+        let (nics, mut losses) = (&self.guest.nics, Vec::new());
+        let disconnected = nics.iter().filter(|nic| nic.is_disconnected);
+        losses.extend(disconnected.map(|nic| {
+            format!("the disconnected state of {0}: to keep it off the network, add --omit {0}", nic.label)
+        }));
+        if !nics.is_empty() {
+            losses.push(
+                "its IP addresses and the names of its interfaces: enable DHCP on all of them".to_owned(),
+            );
+        }
+        if !context.keeps_identity && nics.iter().any(|nic| nic.mac.is_some()) {
+            losses.push("its MAC addresses: the cloud is below cluster version 4".to_owned());
+        }
+        let is_uuid_kept = context.has_profiles && self.guest.smbios_uuid.is_some();
+        let identity = if is_uuid_kept { "its instance-id" } else { "its UUID and instance-id" };
+        losses.push(format!("{identity}: cloud-init, if installed, creates new SSH host keys"));
+        losses
+    }
+
+    /// Returns the volumes and the instance, in the order of their creation.
+    pub(super) fn writes(&self) -> impl Iterator<Item = (&Urn, &Value)> {
+        self.volumes.iter().map(|volume| (&volume.urn, &volume.body)).chain([(&self.urn, &self.body)])
+    }
+
+    /// Returns the devices that must be unpacked from the backup. A dry run needs only the state of the firmware.
+    pub(super) fn backup_devices(&self, backup: &Backup, is_dry_run: bool) -> Vec<u8> {
+        let states = self
+            .guest
+            .uefi_variables
+            .iter()
+            .chain(&self.guest.tpm_state)
+            .filter_map(|file| backup.device(file));
+        let mut ids: Vec<u8> =
+            states.filter(|(_, size_bytes)| *size_bytes <= MAX_STATE_BYTES).map(|(id, _)| id).collect();
+        for volume in self.volumes.iter().filter(|_| !is_dry_run) {
+            if let Origin::Backup(id) = volume.origin {
+                ids.push(id);
+            }
+        }
+        ids
+    }
+
+    pub(super) async fn create(mut self, context: &Context<'_>, unpacked: &mut Unpacked) -> Result<()> {
+        // The NICs come before the slow uploads, because they may be refused.
+        network::create(context, &mut self).await?;
+        for volume in self.volumes {
+            volume.create(context, self.guest.uefi, unpacked).await?;
+        }
+        context.session.create(&self.urn, &self.body).await?;
+        context.session.screen.note(&format!(
+            "Created {}. To start it: rempart start {}",
+            full_name(&self.urn),
+            self.urn.name()
+        ));
+        Ok(())
+    }
+}

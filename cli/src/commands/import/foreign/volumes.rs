@@ -1,0 +1,141 @@
+//! The volumes for the disks of a foreign guest.
+
+use rempart_api::{Kind, Urn};
+use rempart_foreign_vm::{Disk, Guest};
+use serde_json::{Value, json};
+
+use super::Context;
+use super::backup::Unpacked;
+use super::disk::DiskData;
+use crate::commands::image::{DiskFile, QemuImage, Segment};
+use crate::commands::import::check_owned;
+use crate::commands::import::volume::{self, VolumeContent};
+use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::quantity::bytes;
+use crate::plumbing::session::full_name;
+
+/// The place of a disk's content.
+pub(super) enum Origin {
+    Empty,
+    File(DiskData),
+    /// The id of a device in the backup.
+    Backup(u8),
+}
+
+/// A volume that an import creates.
+pub(super) struct PlannedVolume {
+    pub(super) urn: Urn,
+    pub(super) body: Value,
+    pub(super) origin: Origin,
+    disk: Disk,
+    /// The size of the content.
+    size_bytes: u64,
+}
+
+/// Returns the place and the size of a disk's content, or the reason why it cannot be imported.
+async fn locate(context: &Context<'_>, disk: &Disk) -> Result<(Origin, u64)> {
+    let data =
+        match (context.options.file_of(&disk.label), &disk.obstacle, &disk.file, &context.source.backup) {
+            (Some(path), ..) => DiskData::named(path, disk.file.as_ref())?,
+            (None, Some(obstacle), ..) => return Err(Failure::usage(obstacle)),
+            (None, None, None, _) => return Ok((Origin::Empty, disk.capacity_bytes)),
+            (None, None, Some(file), Some(backup)) => {
+                let (id, size_bytes) =
+                    backup.device(file).ok_or_else(|| Failure::usage("it is not in the backup"))?;
+                return Ok((Origin::Backup(id), size_bytes));
+            }
+            (None, None, Some(file), None) => DiskData::find(&context.source.files, file)?,
+        };
+    let size_bytes = data.inspect(context.session.screen, disk.capacity_bytes).await?;
+    Ok((Origin::File(data), size_bytes))
+}
+
+impl PlannedVolume {
+    /// Plans the volume for the disk at a position, after the `earlier` ones.
+    pub(super) async fn new(
+        context: &Context<'_>,
+        instance: &Urn,
+        guest: &Guest,
+        position: usize,
+        earlier: &[PlannedVolume],
+    ) -> Result<PlannedVolume> {
+        let disk = guest.disks[position].clone();
+        let (origin, size_bytes) = locate(context, &disk).await?;
+        // Disks on different datastores often have the same file name, so copying them into one directory loses one of them.
+        let location = |disk: &Disk| disk.file.as_ref().map(|file| file.location.clone());
+        let has_same_file = |other: &&PlannedVolume| match (&other.origin, &origin) {
+            (Origin::File(one), Origin::File(own)) => {
+                one.chunks == own.chunks && location(&other.disk) != location(&disk)
+            }
+            _ => false,
+        };
+        if let Some(other) = earlier.iter().find(has_same_file) {
+            return Err(Failure::usage(format!(
+                "it would be read from the same file as {}",
+                other.disk.label
+            )));
+        }
+        let suffix = if position == 0 { "boot".to_owned() } else { format!("data-{position}") };
+        let urn = instance.sibling(Kind::BlockStorage, &format!("{}-{suffix}", instance.name()));
+        let mut body =
+            json!({ "spec": { "skuRef": { "resource": format!("skus/{}", context.volume_sku) } } });
+        volume::describe(
+            &mut body,
+            size_bytes.max(disk.capacity_bytes),
+            guest.uefi,
+            &context.source.mark,
+            context.keeps_identity,
+        );
+        Ok(PlannedVolume { urn, body, origin, disk, size_bytes })
+    }
+
+    /// Returns the line of the plan.
+    pub(super) fn describe(&self, bus: &str) -> String {
+        let origin = match &self.origin {
+            Origin::Empty => "without data".to_owned(),
+            Origin::File(data) => format!("from {}", data.name),
+            Origin::Backup(_) => "from the backup".to_owned(),
+        };
+        let (label, size_gb) = (&self.disk.label, &self.body["spec"]["sizeGB"]);
+        let is_smaller = self.size_bytes < self.disk.capacity_bytes;
+        let smaller = if is_smaller {
+            format!(" (the file has a disk of only {})", bytes(self.size_bytes))
+        } else {
+            String::new()
+        };
+        format!("- {} {origin}: disk {label}, {size_gb} GB, {bus}{smaller}", full_name(&self.urn))
+    }
+
+    /// Creates and fills the volume, or completes it.
+    pub(super) async fn create(
+        mut self,
+        context: &Context<'_>,
+        uefi: bool,
+        unpacked: &mut Unpacked,
+    ) -> Result<()> {
+        let (session, screen) = (context.session, context.session.screen);
+        let file = match &self.origin {
+            Origin::Empty => {
+                return match session.create_or_find(&self.urn, &self.body).await? {
+                    Some(existing) => check_owned(&self.urn, &existing, &context.source.mark),
+                    None => {
+                        screen.note(&format!("Created {}.", full_name(&self.urn)));
+                        Ok(())
+                    }
+                };
+            }
+            Origin::File(data) => data.prepare(screen, self.disk.capacity_bytes).await?,
+            Origin::Backup(id) => {
+                let raw = unpacked
+                    .remove(id)
+                    .ok_or_else(|| Failure::failed(format!("{} was not unpacked", self.disk.label)))?;
+                let file =
+                    Segment::whole(raw.path()).map_err(|error| Failure::file("read", raw.path(), &error))?;
+                DiskFile::converted(screen, &QemuImage::single(&self.disk.label, "raw", &file)?).await?
+            }
+        };
+        let content = VolumeContent { sha256: file.digest(screen).await?, file, uefi };
+        content.describe(&mut self.body, context.keeps_identity);
+        volume::create(session, &self.urn, &self.body, &content).await
+    }
+}
