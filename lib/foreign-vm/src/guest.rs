@@ -99,8 +99,10 @@ pub struct FileReference {
     pub names: Vec<String>,
     /// Its format.
     pub format: DiskFormat,
-    /// Its declared size, which may be outdated.
+    /// Its declared size, by which a truncated raw file is recognised.
     pub size_bytes: Option<u64>,
+    /// Whether it is declared to be compressed.
+    pub is_compressed: bool,
     /// The size of its chunks, if it is split into `NAME.000000000` and so on.
     pub chunk_bytes: Option<u64>,
     /// The name of its device in a VMA backup.

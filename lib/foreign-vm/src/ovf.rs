@@ -116,7 +116,7 @@ impl<'a> Envelope<'a> {
         let file = self
             .files
             .get(id)
-            .ok_or_else(|| format!("it refers to the file {id:?}, but does not describe that"))?;
+            .ok_or_else(|| format!("it refers to the file {id:?}, but does not describe it"))?;
         let href = file.attribute("href");
         if href.len() > 4096 {
             return Err(format!("the name of its file {id:?} is too long"));
@@ -132,6 +132,7 @@ impl<'a> Envelope<'a> {
             location: href.to_owned(),
             names,
             size_bytes: size("size"),
+            is_compressed: file.attribute("compression") == "gzip",
             chunk_bytes: size("chunkSize"),
             ..FileReference::default()
         })

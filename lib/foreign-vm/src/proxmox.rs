@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::Result;
 use crate::guest::{
-    Bus, Disk, DiskFormat, FileReference, Guest, LOCAL_CLOCK, Nic, RAW_DEVICE, SHARED_DISK, SUSPENDED_STATE,
-    number,
+    Bus, Disk, DiskFormat, FileReference, Guest, LOCAL_CLOCK, Nic, RAW_DEVICE, SUSPENDED_STATE, number,
 };
 
 #[cfg(test)]
@@ -29,7 +28,7 @@ const SETTINGS: [(&str, &str); 15] = [
     ("watchdog", "the setting"),
     ("args", "the QEMU arguments in"),
     ("hookscript", "the setting"),
-    ("affinity", "the CPU"),
+    ("affinity", "the setting"),
     ("hugepages", "the setting"),
     ("cpulimit", "the setting"),
     ("amd-sev", "the memory encryption"),
@@ -194,8 +193,14 @@ fn add_disks(guest: &mut Guest, config: &Config<'_>) {
     for (prefix, bus) in BUSES {
         let bus = if bus == Bus::Scsi && is_virtio_scsi { Bus::VirtioScsi } else { bus };
         for (label, drive) in config.numbered(prefix) {
-            let file = volume(label, drive);
-            if file.location.contains("-cloudinit") {
+            let capacity_bytes = size_bytes(drive.get("size"));
+            let file = FileReference { size_bytes: Some(capacity_bytes), ..volume(label, drive) };
+            let id = file
+                .location
+                .rsplit(['/', ':'])
+                .next()
+                .and_then(|name| name.split('.').next()?.strip_prefix("vm-")?.strip_suffix("-cloudinit"));
+            if id.is_some_and(|id| id.parse::<u32>().is_ok()) {
                 guest.dropped.push(format!("the cloud-init drive {label}, with its addresses and keys"));
                 continue;
             }
@@ -205,15 +210,13 @@ fn add_disks(guest: &mut Guest, config: &Config<'_>) {
             }
             let obstacle = if boolean(drive.get("backup")) == Some(false) {
                 Some("it is excluded from backups (backup=0)")
-            } else if boolean(drive.get("shared")) == Some(true) {
-                Some(SHARED_DISK)
             } else {
                 file.location.starts_with("/dev/").then_some(RAW_DEVICE)
             };
             guest.disks.push(Disk {
                 label: label.to_owned(),
                 bus,
-                capacity_bytes: size_bytes(drive.get("size")),
+                capacity_bytes,
                 file: Some(file),
                 serial: drive.get("serial").to_owned(),
                 obstacle: obstacle.map(str::to_owned),

@@ -145,8 +145,7 @@ impl Header {
                 let (mask, id, cluster) = (number(entry, 0, 2), entry[3], number(entry, 4, 4));
                 let device =
                     self.devices.get(&id).filter(|device| cluster * CLUSTER_BYTES < device.size_bytes);
-                let size_bytes =
-                    device.ok_or_else(|| corrupt("it has data outside of its disks"))?.size_bytes;
+                let size_bytes = device.ok_or_else(|| corrupt("it has data outside its disks"))?.size_bytes;
                 let bits = seen.entry((id, cluster / 64)).or_default();
                 if std::mem::replace(bits, *bits | 1 << (cluster % 64)) == *bits {
                     return Err(corrupt("it has the same data twice"));

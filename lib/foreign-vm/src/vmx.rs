@@ -168,10 +168,12 @@ fn add_disks(guest: &mut Guest, settings: &Settings) {
             guest.dropped.push(format!("the CD-ROM drive {label}"));
             continue;
         }
-        let sharing = settings.get(&format!("{kind}{controller}.sharedbus")).to_lowercase();
+        let is_bus_shared = ["physical", "virtual"]
+            .iter()
+            .any(|mode| settings.is(&format!("{kind}{controller}.sharedbus"), mode));
         let obstacle = if ["scsi-passthru", "rawdisk"].iter().any(|raw| device.starts_with(raw)) {
             Some(RAW_DEVICE)
-        } else if setting("sharing") == "multi-writer" || !["", "none"].contains(&&*sharing) {
+        } else if setting("sharing") == "multi-writer" || is_bus_shared {
             Some(SHARED_DISK)
         } else {
             None

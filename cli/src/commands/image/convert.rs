@@ -10,6 +10,7 @@ use std::process::Stdio;
 use rempart_foreign_vm::vmdk;
 use serde_json::{Value, json};
 use tempfile::{TempDir, TempPath};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
 use super::content::ForeignFormat;
@@ -22,7 +23,7 @@ use crate::plumbing::screen::{Screen, sanitise};
 const PROGRAM: &str = "qemu-img";
 
 /// Returns whether `qemu-img` is on the `PATH`.
-pub(super) fn is_installed() -> bool {
+pub(crate) fn is_installed() -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|directory| directory.join(PROGRAM).is_file())
 }
@@ -87,32 +88,51 @@ impl QemuImage {
         if let missing @ 1.. = segment.missing_bytes().map_err(unreadable)? {
             return Err(truncated(name, missing));
         }
-        if driver == "vmdk" {
-            vmdk::embedded_descriptor(&segment.read(0, 512).map_err(unreadable)?).map_err(|why| {
-                Failure::usage(format!("cannot convert {name}: {why}"))
-                    .next("If you trust it, convert it in its directory: qemu-img convert -f vmdk -O qcow2 FILE disk.qcow2")
-            })?;
+        // Only a sparse VMDK with a capacity has its own data.
+        if driver == "vmdk"
+            && !matches!(vmdk::embedded_descriptor(&segment.read(0, 512).map_err(unreadable)?), Ok(Some(_)))
+        {
+            return Err(Failure::usage(format!("{name} is not a VMDK that contains its data"))
+                .next("If you trust it, convert it in its directory: qemu-img convert -f vmdk -O qcow2 FILE disk.qcow2"));
         }
         let options = qemu_options(driver, segment)?;
         let parts = if driver == "raw" { Vec::new() } else { vec![(options.clone(), segment.clone())] };
         Ok(QemuImage { name: name.to_owned(), options, parts, _scratch: None })
     }
 
-    /// Runs a command of `qemu-img` on the disk that `options` describe, and returns its output.
-    async fn run(&self, command: &[&str], options: &Value, target: Option<&OsStr>) -> Result<Vec<u8>> {
+    /// Runs a command of `qemu-img` on the disk that `options` describe, and passes each line of its output to `read`.
+    async fn run(
+        &self,
+        command: &[&str],
+        options: &Value,
+        target: Option<&OsStr>,
+        mut read: impl FnMut(&str) -> Result<()>,
+    ) -> Result<()> {
         let mut program = Command::new(PROGRAM);
-        program
-            .args(command)
-            .arg(format!("json:{options}"))
-            .args(target)
-            .stdin(Stdio::null())
-            .kill_on_drop(true);
-        let output = program.output().await.map_err(|error| {
-            Failure::usage(format!("cannot start {PROGRAM} to convert {}: {error}", self.name))
+        program.args(command).arg(format!("json:{options}")).args(target).kill_on_drop(true);
+        let failed = |error| {
+            Failure::usage(format!("cannot run {PROGRAM} to convert {}: {error}", self.name))
                 .next("Install it; on Debian it is in qemu-utils")
-        })?;
+        };
+        let mut child = program
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .map_err(failed)?;
+        let mut lines = child.stdout.take().map(|stdout| BufReader::new(stdout).lines());
+        let read_all = async {
+            while let Some(lines) = &mut lines
+                && let Some(line) = lines.next_line().await.map_err(failed)?
+            {
+                read(&line)?;
+            }
+            Ok(())
+        };
+        let ((), output) =
+            tokio::try_join!(read_all, async { child.wait_with_output().await.map_err(failed) })?;
         if output.status.success() {
-            return Ok(output.stdout);
+            return Ok(());
         }
         // QEMU repeats the options before the cause.
         let stderr = String::from_utf8_lossy(&output.stderr).replace(&format!("json:{options}"), "the disk");
@@ -128,8 +148,14 @@ impl QemuImage {
         // This command does not accept the options of backing files.
         let mut top = self.options.clone();
         let is_single = top["backing"].take().is_null();
-        let info = self.run(&["info", "--output=json"], &top, None).await?;
-        let info: Value = serde_json::from_slice(&info).unwrap_or_default();
+        let mut info = String::new();
+        let collect = |line: &str| {
+            info.push_str(line);
+            Ok(())
+        };
+        // A dry run may come before the guest is shut down, so only the conversion respects its lock.
+        self.run(&["info", "--force-share", "--output=json"], &top, None, collect).await?;
+        let info: Value = serde_json::from_str(&info).unwrap_or_default();
         let backing = info["backing-filename"].as_str().filter(|name| !name.is_empty());
         if let Some(backing) = backing.filter(|_| is_single) {
             return Err(Failure::usage(format!(
@@ -145,17 +171,39 @@ impl QemuImage {
                 .next("Check that this is the right file"));
         }
         for (options, segment) in &self.parts {
-            let map = self.run(&["map", "--output=json"], options, None).await?;
-            let extents: Vec<Extent> = serde_json::from_slice(&map).map_err(|error| {
-                Failure::failed(format!("cannot parse the output of {PROGRAM} for {}: {error}", self.name))
-            })?;
-            let end = |extent: &Extent| Some(extent.offset?.saturating_add(extent.length));
-            let needed = extents.iter().filter(|extent| extent.data).filter_map(end).max().unwrap_or(0);
-            if needed > segment.size_bytes {
-                return Err(truncated(&self.name, needed - segment.size_bytes));
-            }
+            self.check_extents(options, segment.size_bytes).await?;
         }
         Ok(size_bytes)
+    }
+
+    /// Refuses a file that is too short for the data that its tables point to. The map may be larger than memory.
+    async fn check_extents(&self, options: &Value, file_bytes: u64) -> Result<()> {
+        let (mut end, mut total) = (0, 0_u64);
+        let add = |line: &str| {
+            let extent: Extent = match line.trim_matches(['[', ']', ',']) {
+                "" => return Ok(()),
+                text => serde_json::from_str(text).map_err(|error| {
+                    Failure::failed(format!(
+                        "cannot parse the output of {PROGRAM} for {}: {error}",
+                        self.name
+                    ))
+                })?,
+            };
+            if let Some(offset) = extent.offset.filter(|_| extent.data) {
+                (end, total) =
+                    (end.max(offset.saturating_add(extent.length)), total.saturating_add(extent.length));
+            }
+            // A small file whose tables all point to the same data could otherwise fill any disk.
+            if total > end {
+                return Err(Failure::usage(format!(
+                    "{} is corrupt: it uses the same data more than once",
+                    self.name
+                )));
+            }
+            Ok(())
+        };
+        self.run(&["map", "--force-share", "--output=json"], options, None, add).await?;
+        if end > file_bytes { Err(truncated(&self.name, end - file_bytes)) } else { Ok(()) }
     }
 
     /// Writes the disk to a temporary file.
@@ -163,7 +211,8 @@ impl QemuImage {
         let _work = screen.progress(&format!("converting {}", self.name));
         self.inspect().await?;
         let target = temporary_file()?.into_temp_path();
-        self.run(&["convert", "-O", format.name()], &self.options, Some(target.as_os_str())).await?;
+        self.run(&["convert", "-O", format.name()], &self.options, Some(target.as_os_str()), |_| Ok(()))
+            .await?;
         Ok(target)
     }
 }

@@ -15,7 +15,7 @@ net0: virtio=BC:24:11:00:00:01,bridge=vmbr0,tag=20
 net1: model=e1000,macaddr=BC:24:11:00:00:02,bridge=vmbr1,link_down=1
 ostype: win11
 sata0: /dev/disk/by-id/ata-1,size=1T
-scsi10: tank:vm-7-disk-1,size=32G
+scsi10: nfs-cloudinit:vm-7-disk-1,size=32G
 scsi2: size=512M,file=local:7/vm-7-disk-2.raw,backup=no
 scsihw: virtio-scsi-single
 smbios1: uuid=0e9a6b2c-1111-4222-8333-444455556666
@@ -35,7 +35,8 @@ fn current_settings_are_read_without_those_of_snapshots() {
     assert!(
         db.uefi && db.secure_boot && db.is_windows && db.smbios_uuid.is_some() && db.nics[1].is_disconnected
     );
-    let disks = "scsi10=tank:vm-7-disk-1 scsi2=local:7/vm-7-disk-2.raw! sata0=/dev/disk/by-id/ata-1!";
+    let disks =
+        "scsi10=nfs-cloudinit:vm-7-disk-1 scsi2=local:7/vm-7-disk-2.raw! sata0=/dev/disk/by-id/ata-1!";
     assert_eq!(labels(&db), format!("{disks} net0=bc:24:11:00:00:01@vmbr0.20 net1=bc:24:11:00:00:02@vmbr1"));
     assert_eq!(
         (db.disks[0].bus, db.disks[0].capacity_bytes, db.disks[1].capacity_bytes),

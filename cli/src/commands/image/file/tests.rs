@@ -128,3 +128,24 @@ async fn digest_is_the_sha256_of_the_file() {
     let digest = DiskFile { path, ..disk }.digest(&Screen::new()).await.unwrap();
     assert_eq!(digest, "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
 }
+
+#[tokio::test]
+async fn vmdk_that_names_another_file_or_repeats_its_data_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let script = r#"printf '# Disk DescriptorFile\ncreateType="vmfs"\nRW 1 FLAT "%s/secret" 0\n' "$PWD" >a.vmdk
+        truncate -s 4k a.vmdk secret; tar -cf a.ova a.vmdk; qemu-img create -f vmdk b.vmdk 32M; qemu-io -c 'write 0 64k' b.vmdk
+        table=$(od -An -tu4 -N4 -j $(($(od -An -tu8 -N8 -j56 b.vmdk) * 512)) b.vmdk)
+        for entry in 1 2; do dd if=b.vmdk of=b.vmdk bs=4 count=1 skip=$((table * 128)) seek=$((table * 128 + entry)) conv=notrunc; done"#;
+    let output = std::process::Command::new("sh").args(["-ec", script]).current_dir(&dir).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    for (name, word) in [("a.ova", "contains its data"), ("b.vmdk", "more than once")] {
+        let screen = Screen::new();
+        let why = SourceFile::open(&screen, &dir.path().join(name), None)
+            .unwrap()
+            .prepare(&screen)
+            .await
+            .unwrap_err()
+            .text;
+        assert!(why.contains(word), "{name}: {why}");
+    }
+}

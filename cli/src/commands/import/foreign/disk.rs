@@ -11,7 +11,7 @@ use tempfile::TempPath;
 use super::files::FileSet;
 use super::vmdk;
 use crate::commands::image::{
-    Content, DiskFile, FileFormat, QemuImage, Segment, has_extension, stage, truncated,
+    Content, DiskFile, FileFormat, QemuImage, Segment, has_extension, has_qemu_img, stage, truncated,
 };
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::screen::Screen;
@@ -35,6 +35,8 @@ pub(super) struct DiskData {
     /// The files that a VMDK may refer to.
     siblings: FileSet,
     is_raw: bool,
+    /// Whether it is declared to be compressed.
+    is_compressed: bool,
     /// The declared size of the file.
     file_bytes: u64,
 }
@@ -56,14 +58,25 @@ impl DiskData {
                 (None, None) => continue,
             };
             if !chunks.is_empty() {
-                let is_image = ["qcow2", "vmdk"].iter().any(|extension| has_extension(name, extension));
+                let inner = [".gz", ".xz", ".zst"].iter().find_map(|suffix| name.strip_suffix(suffix));
+                let (plain, is_compressed) =
+                    (inner.unwrap_or(name), inner.is_some() || reference.is_compressed);
                 let is_raw = match reference.format {
                     DiskFormat::Raw => true,
-                    DiskFormat::ByExtension => !is_image,
-                    DiskFormat::Detected => has_extension(name, "raw") || name.ends_with("-flat.vmdk"),
+                    DiskFormat::ByExtension => {
+                        !["qcow2", "vmdk"].iter().any(|extension| has_extension(plain, extension))
+                    }
+                    DiskFormat::Detected => has_extension(plain, "raw") || plain.ends_with("-flat.vmdk"),
                 };
                 let (siblings, file_bytes) = (files.beside(name), reference.size_bytes.unwrap_or(0));
-                return Ok(DiskData { name: name.clone(), chunks, siblings, is_raw, file_bytes });
+                return Ok(DiskData {
+                    name: name.clone(),
+                    chunks,
+                    siblings,
+                    is_raw,
+                    is_compressed,
+                    file_bytes,
+                });
             }
         }
         Err(Failure::usage(format!("its file {} is not in {}", reference.location, files.describe())))
@@ -86,7 +99,7 @@ impl DiskData {
 
     fn compression(&self) -> Result<Option<CompressionFormat>> {
         Ok(match self.content(&self.chunks[0])? {
-            Content::Compressed(format) if !self.is_raw => Some(format),
+            Content::Compressed(format) if !self.is_raw || self.is_compressed => Some(format),
             _ => None,
         })
     }
@@ -104,13 +117,21 @@ impl DiskData {
             return Ok(capacity_bytes);
         }
         let (file, _staged) = self.join(screen, capacity_bytes).await?;
-        if self.is_raw && matches!(self.content(&file)?, Content::Qcow2 { .. } | Content::Foreign(_)) {
+        if self.is_raw
+            && matches!(
+                self.content(&file)?,
+                Content::Qcow2 { .. } | Content::Foreign(_) | Content::Compressed(_)
+            )
+        {
             screen.note(&format!(
                 "warning: {:?} is imported as a raw disk, although it begins like an image file",
                 self.name
             ));
         }
         let size_bytes = match self.open(&file)? {
+            OpenDisk::Plain(FileFormat::Qcow2, _) if has_qemu_img() => {
+                QemuImage::single(&self.name, "qcow2", &file)?.inspect().await?
+            }
             OpenDisk::Plain(_, size_bytes) => size_bytes,
             OpenDisk::Foreign(image) => image.inspect().await?,
         };

@@ -17,7 +17,8 @@ use crate::plumbing::input;
 use crate::plumbing::screen::sanitise;
 
 /// The extensions of the files that people get from others.
-const UNTRUSTED_EXTENSIONS: [&str; 4] = ["ovf", "ova", "vmx", "conf"];
+const UNTRUSTED_EXTENSIONS: [&str; 10] =
+    ["ovf", "ova", "tar", "vmx", "vmdk", "conf", "vma", "zst", "gz", "lzo"];
 
 /// A parsed definition, and the place of its disks.
 pub(super) struct Source {

@@ -34,18 +34,17 @@ pub(super) struct PlannedVolume {
 
 /// Returns the place and the size of a disk's content, or the reason why it cannot be imported.
 async fn locate(context: &Context<'_>, disk: &Disk) -> Result<(Origin, u64)> {
-    let data =
-        match (context.options.file_of(&disk.label), &disk.obstacle, &disk.file, &context.source.backup) {
-            (Some(path), ..) => DiskData::named(path, disk.file.as_ref())?,
-            (None, Some(obstacle), ..) => return Err(Failure::usage(obstacle)),
-            (None, None, None, _) => return Ok((Origin::Empty, disk.capacity_bytes)),
-            (None, None, Some(file), Some(backup)) => {
-                let (id, size_bytes) =
-                    backup.device(file).ok_or_else(|| Failure::usage("it is not in the backup"))?;
-                return Ok((Origin::Backup(id), size_bytes));
-            }
-            (None, None, Some(file), None) => DiskData::find(&context.source.files, file)?,
-        };
+    let backup = context.source.backup.as_ref();
+    let in_backup = backup.zip(disk.file.as_ref()).and_then(|(backup, file)| backup.device(file));
+    let data = match (context.options.file_of(&disk.label), in_backup, &disk.obstacle, &disk.file) {
+        (Some(path), ..) => DiskData::named(path, disk.file.as_ref())?,
+        // A backup also has the content of physical devices.
+        (_, Some((id, size_bytes)), ..) => return Ok((Origin::Backup(id), size_bytes)),
+        (.., Some(obstacle), _) => return Err(Failure::usage(obstacle)),
+        (.., None) => return Ok((Origin::Empty, disk.capacity_bytes)),
+        _ if backup.is_some() => return Err(Failure::usage("it is not in the backup")),
+        (.., Some(file)) => DiskData::find(&context.source.files, file)?,
+    };
     let size_bytes = data.inspect(context.session.screen, disk.capacity_bytes).await?;
     Ok((Origin::File(data), size_bytes))
 }

@@ -61,11 +61,11 @@ async fn disks_arrive_intact_however_they_are_stored() {
         qemu-io -c 'write -P 2 64k 512' top.vmdk; qemu-io -f raw -c 'write -P 2 64k 512' disk.raw
         vmdk streamOptimized stream.vmdk; vmdk monolithicFlat 'a b.vmdk'; vmdk twoGbMaxExtentSparse split.vmdk
         gzip -k stream.vmdk; split -d -a 9 -b 100000 stream.vmdk.gz chunks.vmdk.; cp stream.vmdk {long}.vmdk
-        flat disk.raw >raw.vmdk; tar --format=pax -cf all.ova ./stream.vmdk.gz chunks.vmdk.* {long}.vmdk raw.vmdk disk.raw"
+        zstd -q disk.raw; flat disk.raw >raw.vmdk; tar --format=pax -cf all.ova ./stream.vmdk.gz chunks.vmdk.* {long}.vmdk raw.vmdk disk.raw"
     ));
     let in_archive = ["stream.vmdk.gz", "chunks.vmdk", &format!("{long}.vmdk"), "raw.vmdk"]
         .map(|name| format!("all.ova:{name}"));
-    for name in ["top.vmdk", "stream.vmdk", "a b.vmdk", "split.vmdk", "chunks.vmdk"]
+    for name in ["top.vmdk", "stream.vmdk", "a b.vmdk", "split.vmdk", "chunks.vmdk", "disk.raw.zst"]
         .into_iter()
         .chain(in_archive.iter().map(String::as_str))
     {
@@ -97,6 +97,7 @@ async fn files_outside_the_directory_and_incomplete_disks_are_refused() {
         vmdk twoGbMaxExtentSparse split.vmdk; vmdk monolithicFlat flat.vmdk; vmdk monolithicSparse sparse.vmdk; vmdk streamOptimized stream.vmdk
         tar -cf cut.ova stream.vmdk; split -d -a 9 -b 100000 disk.raw gap.raw.; split -d -a 9 -b 100000 disk.raw end.raw.
         rm gap.raw.000000001 end.raw.000000020; truncate -s 200k cut.ova split-s001.vmdk flat-flat.vmdk sparse.vmdk stream.vmdk
+        qemu-img convert -f raw -O qcow2 disk.raw cut.qcow2; cp disk.raw cut.raw; truncate -s 1M cut.qcow2 cut.raw
         head -c 69M /dev/zero | zstd >bomb.vmdk",
     );
     for (name, word) in [
@@ -118,12 +119,14 @@ async fn files_outside_the_directory_and_incomplete_disks_are_refused() {
         ("sparse.vmdk", "truncated"),
         ("stream.vmdk", "the file is complete"),
         ("cut.ova:stream.vmdk", "truncated"),
+        ("cut.qcow2", "truncated"),
+        ("cut.raw", "truncated"),
         ("gap.raw", "gap.raw.000000001 is not in"),
         ("end.raw", "end.raw.000000020 is not in"),
         ("bomb.vmdk", "far larger"),
     ] {
         let why = directory
-            .import(name, chunked((name == "end.raw").then_some(2 << 20)))
+            .import(name, chunked(["end.raw", "cut.raw"].contains(&name).then_some(2 << 20)))
             .await
             .expect_err(name)
             .text;
