@@ -2,7 +2,7 @@
 //!
 //! Deliberately absent: the OVF environment, and the check of the manifest, which any edit of the descriptor invalidates.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::guest::{FileReference, number};
 use crate::xml::Element;
@@ -43,8 +43,12 @@ pub(crate) fn parse(mut root: Element, option: Option<&str>) -> Result<Definitio
             systems.len()
         ));
     }
-    let guests =
-        systems.into_iter().map(|system| hardware::guest(&envelope, system)).collect::<Result<_>>()?;
+    let mut guests =
+        systems.into_iter().map(|system| hardware::guest(&envelope, system)).collect::<Result<Vec<_>>>()?;
+    let used: BTreeSet<_> =
+        root.descendants("HostResource").iter().filter_map(|one| one.text.rsplit('/').next()).collect();
+    let unused = envelope.disks.keys().filter(|id| !used.contains(*id));
+    guests[0].dropped.extend(unused.map(|id| format!("the disk {id}, which no guest uses")));
     Ok(Definition {
         format: DefinitionFormat::Ovf,
         guests,

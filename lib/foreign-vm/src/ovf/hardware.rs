@@ -52,8 +52,14 @@ pub(super) fn guest(envelope: &Envelope<'_>, system: &Element) -> Result<Guest> 
                 Err(_) => "its CD-ROM drive".to_owned(),
             }),
             _ if subtype.contains("tpm") => guest.has_tpm = true,
-            // Disks follow below. Every instance has its own controllers, serial port and graphics, and no use for VMCI.
-            "17" | "31" | "5" | "6" | "20" | "21" | "23" | "24" => {}
+            // Disks follow below.
+            "17" | "31" => {}
+            // Persistent memory has the type of a controller.
+            _ if item.get("hostresource").contains("/disk/") => {
+                guest.dropped.push(format!("its device {description}, with its data"))
+            }
+            // Every instance has its own controllers, serial port and graphics, and no use for VMCI.
+            "5" | "6" | "20" | "21" | "23" | "24" => {}
             _ if subtype == "vmware.vmci" => {}
             _ => guest.dropped.push(format!("its device {description}")),
         }

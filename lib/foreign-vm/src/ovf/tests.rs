@@ -98,3 +98,13 @@ fn what_cannot_be_understood_is_never_guessed() {
         assert_eq!(labels(&guest(&APPLIANCE.replace(from, to))).matches('!').count(), 1, "{to}");
     }
 }
+
+#[test]
+fn no_disk_is_dropped_silently() {
+    let unused = APPLIANCE.replace("</DiskSection>", "<Disk diskId='spare' fileRef='c'/></DiskSection>");
+    assert!(guest(&unused).dropped.contains(&"the disk spare, which no guest uses".to_owned()));
+    let memory = "<Item><Caption>NVDIMM</Caption><HostResource>/disk/spare</HostResource><ResourceType>20</ResourceType></Item>";
+    let used =
+        guest(&unused.replace("</VirtualHardwareSection>", &format!("{memory}</VirtualHardwareSection>")));
+    assert_eq!((&*used.dropped[0], used.dropped.len()), ("its device NVDIMM, with its data", 2));
+}

@@ -79,7 +79,9 @@ impl DiskData {
                 });
             }
         }
-        Err(Failure::usage(format!("its file {} is not in {}", reference.location, files.describe())))
+        let (location, place) = (&reference.location, files.describe());
+        let rule = if location.contains("..") { ", and no file outside is opened" } else { "" };
+        Err(Failure::usage(format!("its file {location} is not in {place}{rule}")))
     }
 
     /// Returns the file that the user has named in place of `original`.

@@ -38,10 +38,10 @@ pub(crate) struct GuestOptions {
     #[arg(long, value_name = "DISK")]
     boot_disk: Option<String>,
     /// Firmware, if the file does not state the right one
-    #[arg(long, value_parser = ["uefi", "bios"])]
+    #[arg(long, value_name = "FIRMWARE", value_parser = ["uefi", "bios"])]
     boot: Option<String>,
     /// Hardware profile; defaults to the closest one
-    #[arg(long, value_parser = argument::hardware_profile())]
+    #[arg(long, value_name = "PROFILE", value_parser = argument::hardware_profile())]
     pub(super) hardware_profile: Option<HardwareProfile>,
     /// Instance SKU; defaults to the smallest one with enough CPUs and memory
     #[arg(long)]
@@ -111,7 +111,7 @@ impl GuestOptions {
             if guest.disks.is_empty() {
                 let why = format!("the guest {name} in {} has no disk", source.path.display());
                 return Err(Failure::usage(why)
-                    .next("An instance needs a boot volume; create it with rempart run instead"));
+                    .next("Create it with rempart run instead, and import any other guests with --guest"));
             }
             *name = self.name.clone().unwrap_or(std::mem::take(name));
         }
