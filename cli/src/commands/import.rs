@@ -38,7 +38,7 @@ use crate::plumbing::session::{Session, Settings, full_name};
           rempart import shop -w shop-2
           virsh dumpxml web-1 > web-1.xml && rempart import web-1.xml -w demo
           rempart import appliance.ova -w demo --dry-run
-          rempart import mail/mail.vmx --map-network 'VM Network=office' --omit scsi0:2
+          rempart import mail/mail.vmx --map-network Backend=office --omit scsi0:2
           rempart import vzdump-qemu-100.vma.zst --name db-1
 
 Existing resources are never changed. Imported instances are off: start them with rempart start NAME.
