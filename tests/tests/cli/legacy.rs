@@ -65,6 +65,10 @@ async fn released_commands_work_at_cluster_version_3() {
     apply(&alice, "metadata: {kind: nic, name: db}\nspec: {subnetRef: networks/default/subnets/default}");
     alice.fails(REFUSED, "run db --image disk --rm-on-failure", &["NIC \"db\"", "differs"]);
     alice.succeeds("delete nic db --yes");
+    let config = "memory: 512\nsata0: a:disk\nnet0: e1000=BC:24:11:00:00:01\nsmbios1: uuid=0e9a6b2c-1111-4222-8333-444455556666";
+    std::fs::write(alice.home.join("moved.conf"), config).expect("written");
+    let plan = alice.succeeds("import moved.conf --dry-run");
+    assert!(plan.contains("without the SATA bus") && plan.contains("without its MAC addresses"), "{plan}");
     alice.succeeds("create network back --cidr 10.20.0.0/16");
     assert!(alice.succeeds("list subnets --network back").contains("10.20.0.0/20"));
     alice.succeeds("create network front");

@@ -73,6 +73,33 @@ async fn disks_arrive_intact_however_they_are_stored() {
     }
 }
 
+/// QEMU cannot write ESXi's format vmfsSparse, so the test writes a snapshot whose first sector has changed.
+#[tokio::test]
+async fn snapshot_of_esxi_is_merged_with_its_flat_disk() {
+    let directory = Directory::new(
+        r#"cp disk.raw a-flat.vmdk; qemu-io -f raw -c 'write -P 7 0 512' disk.raw
+        descriptor() { printf '# Disk DescriptorFile\nCID=%s\nparentCID=%s\ncreateType="%s"\nparentFileNameHint="%s"\nRW 4096 %s "%s"\n' "$@"; }
+        descriptor 1 ffffffff vmfs '' VMFS a-flat.vmdk >a.vmdk; descriptor 2 1 vmfsSparse a.vmdk VMFSSPARSE a-1-delta.vmdk >a-1.vmdk"#,
+    );
+    // The header has 4 sectors, the directory 1, and its only table 32.
+    let mut delta = vec![0; 37 * 512];
+    for (word, value) in [
+        (0, u32::from_le_bytes(*b"COWD")),
+        (1, 1),
+        (2, 3),
+        (3, 4096),
+        (4, 1),
+        (5, 4),
+        (6, 1),
+        (512, 5),
+        (640, 37),
+    ] {
+        delta[4 * word..][..4].copy_from_slice(&value.to_le_bytes());
+    }
+    std::fs::write(directory.0.path().join("vm/a-1-delta.vmdk"), [delta, vec![7; 512]].concat()).unwrap();
+    assert!(directory.import("a-1.vmdk", FileReference::default()).await.unwrap());
+}
+
 #[tokio::test]
 async fn header_that_a_guest_wrote_on_its_raw_disk_is_only_data() {
     let directory = Directory::new("flat ../secret | dd of=disk.raw conv=notrunc; cp disk.raw a");
