@@ -18,7 +18,7 @@ use crate::args::WaitOptions;
 use crate::commands::resources::request_deletion;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::session::{Session, full_name};
-pub(crate) use network::{find_subnet, prepare_nic};
+pub(crate) use network::{find_subnet, owned_by, prepare_nic};
 
 /// Prefix of the ids of legacy plans.
 const PLAN_PREFIX: &str = "legacy:";

@@ -14,7 +14,7 @@ pub(crate) const SHARED_DISK: &str = "it is shared with other guests";
 /// A virtual machine of another hypervisor.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Guest {
-    /// Its name, which may be any text, or empty.
+    /// The display name, which may be any text, or empty.
     pub name: String,
     /// Number of vCPUs.
     pub vcpus: u32,
@@ -30,11 +30,11 @@ pub struct Guest {
     pub has_tpm: bool,
     /// The UUID that the guest reads from SMBIOS.
     pub smbios_uuid: Option<Uuid>,
-    /// Its disks, with the boot disk first.
+    /// The disks, with the boot disk first.
     pub disks: Vec<Disk>,
     /// Whether the definition names the boot disk. Otherwise the first disk is taken for it.
     pub has_boot_order: bool,
-    /// Its NICs, in order.
+    /// The NICs, in the order of their numbers.
     pub nics: Vec<Nic>,
     /// The file with its UEFI variables, if that has OVMF's format.
     pub uefi_variables: Option<FileReference>,
@@ -78,13 +78,13 @@ impl Bus {
 pub struct Disk {
     /// The name by which a user chooses it, such as `scsi0:1`.
     pub label: String,
-    /// Its controller.
+    /// The bus of the disk controller.
     pub bus: Bus,
-    /// Its declared size; 0 if the definition has none.
+    /// The declared capacity; 0 if the definition has none.
     pub capacity_bytes: u64,
-    /// Its content; `None` for an empty disk.
+    /// The disk image; `None` for an empty disk.
     pub file: Option<FileReference>,
-    /// Its serial, or empty.
+    /// The serial number, or empty.
     pub serial: String,
     /// The reason why it is imported only if the user supplies its content.
     pub obstacle: Option<String>,
@@ -93,13 +93,13 @@ pub struct Disk {
 /// A file that a definition names.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct FileReference {
-    /// Its location on the other hypervisor.
+    /// The path, URL or volume id on the source hypervisor.
     pub location: String,
     /// The names that it may have beside the definition, the most specific one first. They may be any text.
     pub names: Vec<String>,
-    /// Its format.
+    /// The rule that determines the image format.
     pub format: DiskFormat,
-    /// Its declared size, by which a truncated raw file is recognised.
+    /// The declared file size, which reveals a truncated raw image.
     pub size_bytes: Option<u64>,
     /// Whether it is declared to be compressed.
     pub is_compressed: bool,
@@ -112,12 +112,12 @@ pub struct FileReference {
 /// The way to learn the format of a disk file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum DiskFormat {
-    /// From its content.
+    /// The format is probed from the header.
     #[default]
     Detected,
-    /// It is raw. Its content is the guest's, and so must never be taken for a header.
+    /// A raw image. The guest controls its content, so the format must never be probed.
     Raw,
-    /// It is raw, unless its extension names another format.
+    /// A raw image, unless the file extension names another format.
     ByExtension,
 }
 
@@ -136,9 +136,9 @@ impl FileReference {
 pub struct Nic {
     /// The name by which a user chooses it, such as `net0`.
     pub label: String,
-    /// Its model in lower case, or empty.
+    /// The device model in lower case, or empty.
     pub model: String,
-    /// Its MAC address, in lower case with colons.
+    /// The MAC address, in lower case with colons.
     pub mac: Option<String>,
     /// The name of its port group, bridge or network, or empty.
     pub network: String,

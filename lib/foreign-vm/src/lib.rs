@@ -49,9 +49,9 @@ pub enum DefinitionFormat {
 /// The content of a definition.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Definition {
-    /// Its format.
+    /// The file format.
     pub format: DefinitionFormat,
-    /// Its guests; at least one.
+    /// The guests; there is at least one.
     pub guests: Vec<Guest>,
     /// The deployment options of an appliance, with the chosen one first.
     pub options: Vec<String>,

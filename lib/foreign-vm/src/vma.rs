@@ -32,9 +32,9 @@ const HEADER_BYTES: std::ops::RangeInclusive<usize> = 12288..=(16 << 20);
 /// A disk in a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Device {
-    /// Its name, such as `drive-scsi0`.
+    /// The device name, such as `drive-scsi0`.
     pub name: String,
-    /// Its size.
+    /// The capacity of the disk.
     pub size_bytes: u64,
 }
 

@@ -35,7 +35,7 @@ pub struct Descriptor {
 /// A file with a part of a layer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Extent {
-    /// Its name, which may be any text.
+    /// The file name, which may be any text.
     pub file: String,
     /// Size of the part.
     pub size_bytes: u64,

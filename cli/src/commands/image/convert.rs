@@ -42,7 +42,7 @@ pub(super) fn manual_instructions(foreign: ForeignFormat, path: &Path) -> String
 /// A disk as QEMU opens it.
 #[derive(Debug)]
 pub(crate) struct QemuImage {
-    /// Its name in messages.
+    /// The file name for messages.
     pub(crate) name: String,
     /// QEMU's options for the whole disk.
     pub(crate) options: Value,
@@ -81,13 +81,19 @@ pub(crate) fn truncated(name: &str, missing_bytes: u64) -> Failure {
     Failure::usage(why).next("Copy or download it again")
 }
 
+/// Refuses a segment that extends past the end of its file, as a member of a truncated archive does.
+pub(crate) fn check_present(name: &str, segment: &Segment) -> Result<()> {
+    match segment.missing_bytes().map_err(|error| Failure::file("read", &segment.path, &error))? {
+        0 => Ok(()),
+        missing => Err(truncated(name, missing)),
+    }
+}
+
 impl QemuImage {
     /// Returns a disk that is in one segment.
     pub(crate) fn single(name: &str, driver: &str, segment: &Segment) -> Result<QemuImage> {
         let unreadable = |error| Failure::file("read", &segment.path, &error);
-        if let missing @ 1.. = segment.missing_bytes().map_err(unreadable)? {
-            return Err(truncated(name, missing));
-        }
+        check_present(name, segment)?;
         // Only a sparse VMDK with a capacity has its own data.
         if driver == "vmdk"
             && !matches!(vmdk::embedded_descriptor(&segment.read(0, 512).map_err(unreadable)?), Ok(Some(_)))

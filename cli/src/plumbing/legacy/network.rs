@@ -55,7 +55,7 @@ pub(super) fn owner(view: &ResourceView) -> Option<&str> {
 }
 
 /// Returns the body of a part.
-pub(super) fn owned_by(owner: &str, spec: Value) -> Value {
+pub(crate) fn owned_by(owner: &str, spec: Value) -> Value {
     json!({ "annotations": { NETWORK_OWNER_ANNOTATION: owner }, "spec": spec })
 }
 

@@ -11,7 +11,8 @@ use tempfile::TempPath;
 use super::files::FileSet;
 use super::vmdk;
 use crate::commands::image::{
-    Content, DiskFile, FileFormat, QemuImage, Segment, has_extension, has_qemu_img, stage, truncated,
+    Content, DiskFile, FileFormat, QemuImage, Segment, check_present, has_extension, has_qemu_img, stage,
+    truncated,
 };
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::screen::Screen;
@@ -95,12 +96,8 @@ impl DiskData {
         DiskData::find(&FileSet::Anywhere(".".into()), &reference)
     }
 
-    fn content(&self, file: &Segment) -> Result<Content> {
-        Content::of(file).map_err(|error| Failure::file("read", &file.path, &error))
-    }
-
     fn compression(&self) -> Result<Option<CompressionFormat>> {
-        Ok(match self.content(&self.chunks[0])? {
+        Ok(match content_of(&self.chunks[0])? {
             Content::Compressed(format) if !self.is_raw || self.is_compressed => Some(format),
             _ => None,
         })
@@ -108,20 +105,14 @@ impl DiskData {
 
     /// Returns the size of the disk, after the checks that need no copy of it. `capacity_bytes` is its declared size, or 0.
     pub(super) async fn inspect(&self, screen: &Screen, capacity_bytes: u64) -> Result<u64> {
-        for chunk in &self.chunks {
-            if let missing @ 1.. =
-                chunk.missing_bytes().map_err(|error| Failure::file("read", &chunk.path, &error))?
-            {
-                return Err(truncated(&self.name, missing));
-            }
-        }
+        self.chunks.iter().try_for_each(|chunk| check_present(&self.name, chunk))?;
         if capacity_bytes > 0 && (self.chunks.len() > 1 || self.compression()?.is_some()) {
             return Ok(capacity_bytes);
         }
         let (file, _staged) = self.join(screen, capacity_bytes).await?;
         if self.is_raw
             && matches!(
-                self.content(&file)?,
+                content_of(&file)?,
                 Content::Qcow2 { .. } | Content::Foreign(_) | Content::Compressed(_)
             )
         {
@@ -185,7 +176,7 @@ impl DiskData {
     }
 
     fn open(&self, file: &Segment) -> Result<OpenDisk> {
-        let content = self.content(file)?;
+        let content = content_of(file)?;
         let is_uploadable = file.offset == 0 && file.path.is_file();
         let foreign = |driver| QemuImage::single(&self.name, driver, file).map(OpenDisk::Foreign);
         let is_unmarked = matches!(content, Content::Bootable | Content::Unknown | Content::Cd);
@@ -215,6 +206,10 @@ impl DiskData {
                 .next("If it is a raw disk, give it the extension .raw")),
         }
     }
+}
+
+fn content_of(file: &Segment) -> Result<Content> {
+    Content::of(file).map_err(|error| Failure::file("read", &file.path, &error))
 }
 
 /// Returns the files `NAME.000000000` and so on. All but the last have `chunk_bytes`, and together they have `file_bytes`.

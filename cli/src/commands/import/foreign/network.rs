@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rempart_api::portability::MAC_ADDRESS;
-use rempart_api::workflow::{DEFAULT_NETWORK, NETWORK_OWNER_ANNOTATION};
+use rempart_api::workflow::DEFAULT_NETWORK;
 use rempart_api::{Kind, Reference, Urn};
 use rempart_foreign_vm::Nic;
 use serde_json::{Value, json};
@@ -53,7 +53,7 @@ impl PlannedNic {
     }
 
     fn body(&self, instance: &Urn, spec: Value) -> Value {
-        let mut body = json!({ "annotations": { NETWORK_OWNER_ANNOTATION: instance.name() }, "spec": spec });
+        let mut body = legacy::owned_by(instance.name(), spec);
         self.nic.mac.iter().for_each(|mac| set_entry(&mut body, "extensions", MAC_ADDRESS, mac));
         body
     }
