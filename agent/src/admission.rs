@@ -143,7 +143,7 @@ impl Admission {
         }
         tracing::error!(
             why,
-            "this host is refused: it starts no guests and disconnects from the provider network"
+            "this host is refused: it starts no guests and disconnects from the external network"
         );
         if let Some(marker) = &self.marker
             && let Err(error) = durable::replace(marker, why.as_bytes())

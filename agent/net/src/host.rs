@@ -21,13 +21,13 @@ pub struct HostConfig {
     pub tunnel_address: IpAddr,
     /// Directory for the record of installed rules. It must be cleared at boot, like `/run/rempart/networks`.
     pub rulesets_dir: PathBuf,
-    /// The provider network, if this host has an interface to it.
+    /// The external network, if this host has an interface to it.
     pub provider: Option<ProviderConfig>,
     /// The settings for guests that use the host's own uplink instead.
     pub uplink: UplinkConfig,
 }
 
-/// This host's configuration for the provider network.
+/// This host's configuration for the external network.
 #[derive(Debug, Clone)]
 pub struct ProviderConfig {
     /// The provider interface, which is moved from the host's namespace into the edge.

@@ -15,18 +15,18 @@ pub struct NetworkSettings {
     /// policy's MTU, 1500 by default. All hosts must use the same IP version. If unset, guests have no network.
     #[arg(long, env = "REMPART_AGENT_TUNNEL_ADDRESS")]
     pub tunnel_address: Option<IpAddr>,
-    /// Interface connected to the provider network, for public addresses and egress. Rempart takes it over, so it must not be the
+    /// Interface connected to the external network, for public addresses and egress. Rempart takes it over, so it must not be the
     /// interface through which the host is reached. If unset, guests use the host's own uplink if the network policy allows it.
     #[arg(long, env = "REMPART_AGENT_PROVIDER_INTERFACE", requires_all = ["tunnel_address", "provider_addresses"])]
     pub provider_interface: Option<String>,
-    /// This host's addresses in the provider network, with prefix lengths. Traffic of guests without a public address is translated
+    /// This host's addresses in the external network, with prefix lengths. Traffic of guests without a public address is translated
     /// to them (source NAT).
     #[arg(long, env = "REMPART_AGENT_PROVIDER_ADDRESSES", value_delimiter = ',')]
     pub provider_addresses: Vec<IpNet>,
-    /// Gateways of the provider network, one per IP version.
+    /// Gateways of the external network, one per IP version.
     #[arg(long, env = "REMPART_AGENT_PROVIDER_GATEWAYS", value_delimiter = ',')]
     pub provider_gateways: Vec<IpAddr>,
-    /// Upstream DNS resolver for guests, reachable through the provider network. While the agent is down, a second one of the other
+    /// Upstream DNS resolver for guests, reachable through the external network. While the agent is down, a second one of the other
     /// IP version serves guests that have no address of the first one's version. Without a provider interface, the default is the
     /// host's own resolver.
     #[arg(long, env = "REMPART_AGENT_GUEST_RESOLVER", value_delimiter = ',')]

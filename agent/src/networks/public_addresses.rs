@@ -1,4 +1,4 @@
-//! The host's presence on the provider network: its uplink, and the public addresses that it answers for.
+//! The host's presence on the external network: its uplink, and the public addresses that it answers for.
 //!
 //! Invariants: a refused host keeps its provider interface down; addresses are claimed only while the desired state is current.
 

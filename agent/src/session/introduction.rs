@@ -67,7 +67,7 @@ impl HelloSource {
     }
 }
 
-/// Describes the host's tunnel endpoint and provider network.
+/// Describes the host's tunnel endpoint and external network.
 pub fn underlay(host: &rempart_net::HostConfig, migration_address: std::net::SocketAddr) -> wire::Underlay {
     let own = host.provider.iter().flat_map(rempart_net::ProviderConfig::own_addresses);
     let reserved = host.provider.iter().flat_map(rempart_net::ProviderConfig::reserved_addresses);

@@ -1,4 +1,4 @@
-//! The network around local hosts: an underlay bridge between them, and an external provider network with a peer on it.
+//! The network around local hosts: an underlay bridge between them, and an external network with a peer on it.
 //!
 //! ```text
 //!   host 1 (its network namespace) ── under ── host 2         tunnels of tenants' networks

@@ -16,7 +16,7 @@ fn run(command: &mut Command) -> String {
     out.into_owned()
 }
 
-/// A user who can reach the provider network and the controllers.
+/// A user who can reach the external network and the controllers.
 struct User {
     outside: PathBuf,
     home: PathBuf,

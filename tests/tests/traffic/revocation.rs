@@ -1,4 +1,4 @@
-//! The provider network: addresses that no tenant gets, and a host that is revoked.
+//! The external network: addresses that no tenant gets, and a host that is revoked.
 
 use rempart_api::{Kind, Urn};
 use rempart_tests::{ROUTER, WAIT_TIMEOUT, until};

@@ -1,4 +1,4 @@
-//! Announces the new location of a public address on the provider network, by gratuitous ARP or an unsolicited neighbour
+//! Announces the new location of a public address on the external network, by gratuitous ARP or an unsolicited neighbour
 //! advertisement. Otherwise neighbours would keep sending to the old host for up to a minute after a move.
 
 use std::io;

@@ -1,4 +1,4 @@
-//! Ownership of addresses on the provider network: at most one host answers for a public address.
+//! Ownership of addresses on the external network: at most one host answers for a public address.
 //!
 //! A host whose agent is down, or cut off from the controllers, keeps its proxy entries after an address has moved. The new holder
 //! therefore sends *claims*: announcements with a mark. A kernel rule on the old holder records the claimed address and drops
@@ -25,12 +25,12 @@ use crate::kernel::tables::ForwardingTables;
 const YIELDED_SET: &str = "size 65536; flags dynamic, timeout; timeout 2m;";
 
 impl ProviderConfig {
-    /// Returns this host's own addresses on the provider network.
+    /// Returns this host's own addresses on the external network.
     pub fn own_addresses(&self) -> BTreeSet<IpAddr> {
         self.addresses.iter().map(ipnet::IpNet::addr).collect()
     }
 
-    /// Returns the addresses of the provider network itself: gateways, resolvers, and network and broadcast addresses.
+    /// Returns the addresses of the external network itself: gateways, resolvers, and network and broadcast addresses.
     pub fn reserved_addresses(&self) -> BTreeSet<IpAddr> {
         // Point-to-point prefixes have neither (RFC 3021, RFC 6164).
         let subnets = self.addresses.iter().filter(|net| net.prefix_len() + 1 < net.max_prefix_len());
@@ -44,7 +44,7 @@ impl ProviderConfig {
         let is_guest_resolver = self.resolvers.contains(&address) && !self.gateways.contains(&address);
         let is_reserved = self.reserved_addresses().contains(&address) && !is_guest_resolver;
         if is_reserved || self.own_addresses().contains(&address) {
-            tracing::warn!(%address, "ignoring a public address that belongs to this host or its provider network");
+            tracing::warn!(%address, "ignoring a public address that belongs to this host or its external network");
             return false;
         }
         true

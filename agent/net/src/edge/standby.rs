@@ -1,6 +1,6 @@
 //! Answers for the public addresses of a load balancer while its holder does not.
 //!
-//! The standby asks for each address on the provider network. The holder's kernel answers, so a restart of its agent moves nothing. Two
+//! The standby asks for each address on the external network. The holder's kernel answers, so a restart of its agent moves nothing. Two
 //! hosts that both answer do no harm, because their fronts choose the same members. The takeover therefore needs no controller and no
 //! fence, and the standby never claims an address (`ownership.rs`): it steps back as soon as the holder answers again.
 

@@ -125,7 +125,7 @@ pub(crate) fn edge(outside: &ProviderConfig, policy: &HostPolicy) -> Ruleset {
     forward.extend(["ip", "ip6"].into_iter().zip(TRANSIT).map(|(family, transit)| {
         format!("iifname \"{provider}\" oifname != \"{provider}\" {family} daddr != {transit} accept")
     }));
-    // Do not send misrouted packets back to the provider network, or on to a transit address.
+    // Do not send misrouted packets back to the external network, or on to a transit address.
     forward.push(format!("iifname \"{provider}\" drop"));
     forward.extend(
         closed_blocks(&outside.closed)

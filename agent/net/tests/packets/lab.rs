@@ -61,7 +61,7 @@ impl Lab {
         lab
     }
 
-    /// Creates a lab whose first host has a provider interface. The namespace `world` is the provider network.
+    /// Creates a lab whose first host has a provider interface. The namespace `world` is the external network.
     pub fn with_provider() -> Lab {
         let mut lab = Lab::new();
         let (host, world) = (lab.host(1), lab.world());

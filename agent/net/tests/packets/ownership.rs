@@ -1,4 +1,4 @@
-//! Ownership of addresses on the provider network, observed by a router on the same link as both hosts.
+//! Ownership of addresses on the external network, observed by a router on the same link as both hosts.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -59,7 +59,7 @@ pub enum Command {
     HostSeen(Box<HostSeen>),
     /// The leader has not heard from a host for too long.
     HostUnreachable(HostName),
-    /// A host reports the addresses that it uses on the provider network.
+    /// A host reports the addresses that it uses on the external network.
     HostAddresses(Box<HostAddressesCommand>),
     /// A host's observed state of the objects bound to it.
     Report(ReportCommand),

@@ -401,7 +401,7 @@ pub struct HostDetail {
     /// Pending operator orders for orphans on this host.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
     pub orders: BTreeMap<Uuid, OrphanAction>,
-    /// Addresses that it uses on the provider network. Empty before cluster version 4.
+    /// Addresses that it uses on the external network. Empty before cluster version 4.
     #[serde(skip_serializing_if = "HostAddresses::is_empty", default)]
     pub addresses: HostAddresses,
     /// Set from a drain request until the host is uncordoned.
@@ -422,7 +422,7 @@ pub struct HostDetail {
     pub network_check: Option<CheckResult>,
 }
 
-/// A host's addresses on the provider network, as last reported.
+/// A host's addresses on the external network, as last reported.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct HostAddresses {

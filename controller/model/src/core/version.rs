@@ -110,7 +110,7 @@ impl ClusterVersion {
     /// The first that records default SKUs.
     pub(crate) const WITH_DEFAULT_SKUS: ClusterVersion = ClusterVersion(4);
 
-    /// The first at which hosts report their addresses on the provider network, and address pools skip them.
+    /// The first at which hosts report their addresses on the external network, and address pools skip them.
     pub const WITH_HOST_ADDRESSES: ClusterVersion = ClusterVersion(4);
 
     /// The failures that `apply` itself stores have their current wording. The text is part of the digest.

@@ -1,6 +1,6 @@
-//! Addresses that hosts use on the provider network, which address pools must not allocate.
+//! Addresses that hosts use on the external network, which address pools must not allocate.
 //!
-//! Invariants: no tenant is allocated a host's own address or a reserved address of a provider network. A released public address
+//! Invariants: no tenant is allocated a host's own address or a reserved address of an external network. A released public address
 //! goes to another tenant only after its host has withdrawn it or has been removed.
 
 use std::net::IpAddr;
@@ -71,7 +71,7 @@ impl State {
         self.claims.holder(&ClaimSpace::Public(version), number, number)
     }
 
-    /// Returns whether a host or a provider network uses `address`.
+    /// Returns whether a host or an external network uses `address`.
     pub(crate) fn is_infrastructure(&self, address: IpAddr) -> bool {
         self.core.version >= ClusterVersion::WITH_HOST_ADDRESSES
             && self.lookups.hosts_by_own_address.contains(address)

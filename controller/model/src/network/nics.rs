@@ -125,7 +125,7 @@ impl SpecRules for PublicIpSpec {
         let Detail::PublicIp(public) = &object.detail else { return None };
         let message = message!(
             "address.reserved-warning",
-            "This address is reserved for the provider network and may not work. Replace it with a new public IP."
+            "This address is reserved for the external network and may not work. Replace it with a new public IP."
         );
         state.is_infrastructure(public.address).then(|| Explanation::shared("AddressConflict", message))
     }

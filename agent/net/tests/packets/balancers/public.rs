@@ -1,4 +1,4 @@
-//! Public load balancers: a holder on host 1, a standby on host 2, and a client on the provider network.
+//! Public load balancers: a holder on host 1, a standby on host 2, and a client on the external network.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;

@@ -145,7 +145,7 @@ pub(crate) enum Connectivity {
     Network,
     /// Egress through the host's own uplink.
     Outbound,
-    /// The provider network: public addresses and egress.
+    /// The external network: public addresses and egress.
     External,
 }
 

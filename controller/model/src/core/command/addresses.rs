@@ -1,4 +1,4 @@
-//! A host's report of its addresses on the provider network, as it is in the log.
+//! A host's report of its addresses on the external network, as it is in the log.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ pub struct HostAddressesCommand {
     pub host: String,
     /// The host's own addresses.
     pub own: BTreeSet<IpAddr>,
-    /// Gateways, resolvers, and network and broadcast addresses of its provider network.
+    /// Gateways, resolvers, and network and broadcast addresses of its external network.
     pub reserved: BTreeSet<IpAddr>,
     /// Public addresses that it answers for. None keeps the previous report.
     #[serde(skip_serializing_if = "Option::is_none", default)]

@@ -19,7 +19,7 @@ use crate::core::spec::{Spec, has_custom_routes};
 pub(crate) struct Lookups {
     /// The hosts that count for the hardware baseline of their zone.
     pub(crate) hosts_by_hardware: MultiIndex<Arc<HardwareClass>>,
-    /// Hosts by their own addresses, and by those that their provider networks reserve.
+    /// Hosts by their own addresses, and by those that their external networks reserve.
     pub(crate) hosts_by_own_address: MultiIndex<IpAddr>,
     /// Hosts by the tenants' public addresses for which they answer.
     pub(crate) hosts_by_public_address: MultiIndex<IpAddr>,

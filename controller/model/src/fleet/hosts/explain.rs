@@ -46,12 +46,12 @@ fn explain_disk_space(state: &State, object: &Object, host: &HostDetail) -> Opti
     Some(Explanation::shared(reason, message))
 }
 
-/// Describes the first address of the host or its provider network that is allocated to a tenant.
+/// Describes the first address of the host or its external network that is allocated to a tenant.
 fn address_conflict(state: &State, host: &HostDetail) -> Option<String> {
     let mut addresses = host.addresses.own.iter().chain(&host.addresses.reserved);
     let (address, holder) = addresses.find_map(|address| Some((address, state.public_holder(*address)?)))?;
     Some(format!(
-        "{address} belongs to this host or its provider network, and is also allocated to {holder}. Have that public IP \
+        "{address} belongs to this host or its external network, and is also allocated to {holder}. Have that public IP \
          replaced, or change the host's provider settings."
     ))
 }

@@ -1,4 +1,4 @@
-//! Address pools and the addresses that hosts use on the provider network.
+//! Address pools and the addresses that hosts use on the external network.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -25,7 +25,7 @@ fn send(world: &mut World, command: HostAddressesCommand) {
     world.done(Command::HostAddresses(Box::new(command)));
 }
 
-/// Two tenants, and a pool that covers the whole provider network 192.0.2.0/29.
+/// Two tenants, and a pool that covers the whole external network 192.0.2.0/29.
 fn world(version: u32) -> World {
     let mut world = World::new();
     world.upgrade(version);
