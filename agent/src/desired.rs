@@ -16,7 +16,7 @@ mod seed;
 mod tpm;
 pub mod wire;
 
-pub use seed::{Seed, SeedNic};
+pub use seed::{Seed, SeedNic, StaticAddresses};
 pub use tpm::VolumeTpm;
 
 /// Position of a desired state in the order of states: see [`Stamp::supersedes`].

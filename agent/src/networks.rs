@@ -57,9 +57,14 @@ pub enum NetworkError {
     /// This host was not set up for networks.
     #[error("networking is not configured on this host: tunnel-address is not set")]
     NotCarried,
-    /// The instance has no NIC or address to connect to.
+    /// The instance has no NIC to connect to.
     #[error("the instance has no network interface on this host")]
     NoNic,
+    /// The instance's first NIC is in a provider network, and leaves its addresses to the site.
+    #[error(
+        "the instance's first NIC declares no address; connect to the guest directly, or add its address to the NIC"
+    )]
+    NoAddress,
     /// The kernel rejected an operation.
     #[error(transparent)]
     DataPlane(#[from] Error),
@@ -161,7 +166,9 @@ impl Networks {
     /// process are omitted until they renew, at half their lease.
     pub fn silent(&self) -> BTreeMap<Uuid, bool> {
         let networks = self.ledger.lock().snapshot().networks;
-        let local_nics = networks.values().flatten().flat_map(|network| &network.nics).map(|nic| nic.uid);
+        // The host does not serve DHCP in a bridged network.
+        let served = networks.values().flatten().filter(|network| network.bridging.is_none());
+        let local_nics = served.flat_map(|network| &network.nics).map(|nic| nic.uid);
         let started = self.started.lock();
         let verdicts = local_nics.filter_map(|nic| {
             let requested = self.plane.has_dhcp_request(nic);
@@ -179,9 +186,8 @@ impl Networks {
         let (nic, network) = nic.and_then(|nic| Some((nic.uid, nic.network?))).ok_or(NetworkError::NoNic)?;
         let network =
             ledger.networks.get(&network).cloned().flatten().ok_or(NetworkError::Unknown(network))?;
-        let address =
-            network.nics.iter().find(|local| local.uid == nic).and_then(|nic| nic.addresses.first());
-        let guest = SocketAddr::new(*address.ok_or(NetworkError::NoNic)?, port);
+        let nic = network.nics.iter().find(|local| local.uid == nic).ok_or(NetworkError::NoNic)?;
+        let guest = SocketAddr::new(*nic.addresses.first().ok_or(NetworkError::NoAddress)?, port);
         // The gateway of a model endpoint accepts plain HTTP from its host even if it has a certificate.
         let connect = if port == HTTP_PORT { DataPlane::connect_as_host } else { DataPlane::connect };
         Ok(connect(&self.plane, &network, guest, CONNECT_TIMEOUT)?)
@@ -271,7 +277,7 @@ impl Networks {
         let slot = self.slot(uid);
         let mut applied = slot.lock();
         if let Ok(wanted) = self.desired(uid) {
-            return self.apply(&mut applied, &wanted);
+            return self.apply(&mut applied, &wanted).and_then(|()| self.plane.repair_link(&wanted));
         }
         self.plane.remove(uid)?;
         *applied = None;

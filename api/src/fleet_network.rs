@@ -124,7 +124,7 @@ pub enum CheckState {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct CheckFailure {
-    /// The test: `tunnel`, `mtu`, `migration`, `gateway` or `dns`.
+    /// The test: `tunnel`, `mtu`, `migration`, `gateway`, `dns` or `provider-network`.
     pub test: String,
     /// The hosts at the other end, for a test between hosts.
     pub peers: Vec<String>,

@@ -377,6 +377,16 @@ kinds! {
         columns: [NAME, STATE, AGE],
         with: [internal],
     }
+    ProviderNetwork {
+        name: "provider-network", collection: "provider-networks", noun: "provider network",
+        words: ["provider-network", "provider-networks"],
+        provider: Catalogue, scope: Global, metadata: Global, since: 6, export: No,
+        spec: provider_network::ProviderNetworkSpec, status: Some(provider_network::ProviderNetworkStatus),
+        quota: None, parts: No, deletion: Last, command: Some(215), menu: Some(Infrastructure(15)),
+        columns: [NAME, STATE, Text("INTERFACE", "/spec/interface"), Text("VLAN", "/spec/vlan"), Text("IPV4", "/spec/cidr/ipv4"),
+            Text("IPV6", "/spec/cidr/ipv6"), Text("HOSTS", "/status/readyHosts"), Text("NETWORKS", "/status/networks"), AGE, REASON],
+        with: [short_name],
+    }
 }
 
 #[cfg(test)]

@@ -53,6 +53,7 @@ pub mod network;
 pub mod portability;
 mod problem;
 pub mod protection;
+pub mod provider_network;
 mod reference;
 pub mod region;
 pub mod release;

@@ -14,7 +14,7 @@ pub const SERIAL: &str = "rempart.storage/serial";
 /// Extension of a block storage without an image: the firmware that its content boots with, `UEFI` or `BIOS`.
 pub const FIRMWARE: &str = "rempart.storage/firmware";
 
-/// Extension of a NIC: its MAC address, which must be unique in its network.
+/// Extension of a NIC: its MAC address, which must be unique in its network, and in the provider network of a bridged one.
 pub const MAC_ADDRESS: &str = "rempart.network/mac-address";
 
 /// Extension of an instance: the instance-id that cloud-init sees until the instance is reinitialized.

@@ -199,6 +199,8 @@ pub struct CreateNetwork {
     pub sku: Option<String>,
     /// IPv4 block of the network, of which the subnet takes a sixteenth; defaults to a /16 that the server chooses.
     pub cidr: Option<String>,
+    /// Name of a provider network to bridge the network to. It then has that network's blocks, and no internet gateway route.
+    pub provider_network: Option<String>,
 }
 
 /// Request body of `attach-nic`: an existing NIC, or the settings of a new one.

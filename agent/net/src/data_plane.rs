@@ -3,6 +3,7 @@
 //! Every operation is idempotent. Differences are applied in place, so unrelated traffic is not interrupted. Firewall rules are
 //! installed before devices and routes, so no path is ever open unfiltered.
 
+mod bridged;
 pub(crate) mod check;
 mod connect;
 mod fronts;
@@ -38,6 +39,7 @@ use crate::network::health::HealthResults;
 use crate::network::mac::Mac;
 use crate::network::reserved::{FRONT_PREFIX, LOOPBACK, TAP_PREFIX, TUNNEL, WAN, advertised_resolver};
 use crate::network::{Network, tap};
+use crate::provider_links::ProviderLinks;
 use crate::proxy::Proxies;
 use crate::routers::RouteTables;
 use crate::routing::{self};
@@ -71,6 +73,7 @@ pub struct DataPlane {
     health: HealthMonitor,
     proxies: Proxies,
     tunnels: TunnelFilter,
+    provider_links: ProviderLinks,
 }
 
 impl DataPlane {
@@ -85,6 +88,7 @@ impl DataPlane {
         DataPlane {
             health: HealthMonitor::new(host.rulesets_dir.clone()),
             proxies: Proxies::new(&host),
+            provider_links: ProviderLinks::new(host.clone()),
             host,
             rulesets: notes,
             edge,
@@ -106,7 +110,8 @@ impl DataPlane {
     /// When the kernel cannot be read, or rejects the edge's rules.
     pub fn survey(&self) -> Result<HostSurvey, Error> {
         self.edge.iter().try_for_each(Edge::update_rules)?;
-        self.uplink.survey()
+        let provider_links = self.provider_links.survey(&self.policy.get().provider_networks)?;
+        Ok(HostSurvey { provider_links, ..self.uplink.survey()? })
     }
 
     /// Returns whether networks have a way out, and the address that leads to their resolver. After either has changed, all
@@ -136,8 +141,12 @@ impl DataPlane {
         let namespace = self.namespace(network.uid);
         if !namespace.exists() {
             self.rulesets.forget(&network.uid.to_string())?;
+            self.rulesets.forget(&bridged::frames_note(network.uid))?;
             self.health.forget(network.uid)?;
             namespace.create()?;
+        }
+        if let Some(bridging) = &network.bridging {
+            return self.apply_bridged(network, bridging, &namespace.path());
         }
         let (path, (is_external, _)) = (namespace.path(), self.external_access());
         let health = self.health(network);
@@ -194,7 +203,10 @@ impl DataPlane {
     /// Installs the rules, and re-evaluates the tracked connections if they changed. Runs in the network's namespace.
     fn apply_rules(&self, network: &Network, health: &HealthResults) -> Result<(), Error> {
         self.health.save(network.uid, health)?;
-        let rules = firewall::rules(network, health, self.host.tunnel_address, self.external_access().0);
+        let rules = match &network.bridging {
+            Some(bridging) => firewall::bridged::rules(network, bridging),
+            None => firewall::rules(network, health, self.host.tunnel_address, self.external_access().0),
+        };
         self.rulesets.apply(&network.uid.to_string(), &rules, || {
             // A packet outside the TCP window would skip the translation of a balancer or a NAT gateway, and make the client reset its connection.
             sysctl(
@@ -202,10 +214,13 @@ impl DataPlane {
                 if network.balancers.is_empty() && network.routers.is_empty() { "0" } else { "1" },
             )?;
             let (members, routes) = (MembersInService::of(network, health), RouteTables::of(network));
-            connections::reevaluate(&mut Netlink::default(), |connection| {
-                network.judge(&members, &routes, connection)
-            })
-            .with_action(|| format!("re-evaluate the connections of network {}", network.uid))
+            let reevaluate = || {
+                let network = bridged::with_used_addresses(network)?;
+                connections::reevaluate(&mut Netlink::default(), |connection| {
+                    network.judge(&members, &routes, connection)
+                })
+            };
+            reevaluate().with_action(|| format!("re-evaluate the connections of network {}", network.uid))
         })
     }
 
@@ -255,10 +270,12 @@ impl DataPlane {
     /// # Errors
     /// When the kernel cannot be read.
     pub fn connections(&self, network: &Network, nic: Uuid) -> Result<Vec<TrackedConnection>, Error> {
-        let addresses =
-            network.nics.iter().find(|local| local.uid == nic).map_or(&[][..], |nic| &nic.addresses);
-        let export =
-            || transfer::export(&mut Netlink::default(), network, self.host.tunnel_address, addresses);
+        let export = || {
+            let network = bridged::with_used_addresses(network)?;
+            let addresses =
+                network.nics.iter().find(|local| local.uid == nic).map_or(&[][..], |nic| &nic.addresses);
+            transfer::export(&mut Netlink::default(), &network, self.host.tunnel_address, addresses)
+        };
         in_namespace(&self.path(network.uid), || {
             export().with_action(|| format!("list the connections of NIC {nic}"))
         })
@@ -292,6 +309,9 @@ impl DataPlane {
                 self.tunnels.admit(vni, &BTreeSet::new())?;
             }
             self.remove_fronts(&path, &[])?;
+            if vni.is_none() {
+                self.provider_links.remove(&path)?;
+            }
             // The kernel would delete these devices with the namespace, but asynchronously, and another network may reuse the VNI at
             // once.
             let clear = |netlink: &mut Netlink, links: &BTreeMap<String, Link>| {
@@ -304,6 +324,7 @@ impl DataPlane {
         }
         self.health.forget(network)?;
         self.rulesets.forget(&gate_note(network))?;
+        self.rulesets.forget(&bridged::frames_note(network))?;
         self.rulesets.forget(&network.to_string())
     }
 

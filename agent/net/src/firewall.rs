@@ -4,8 +4,10 @@
 //! one host passes the rules of both: `accept` ends only its own base chain.
 
 pub(crate) mod balancers;
+pub(crate) mod bridged;
 pub(crate) mod connection_limits;
 pub(crate) mod external;
+pub(crate) mod frames;
 pub(crate) mod fronts;
 pub(crate) mod routers;
 
@@ -83,13 +85,7 @@ pub(crate) fn rules(network: &Network, health: &HealthResults, host: IpAddr, has
     rules.chain("names", "type nat hook prerouting priority -100; policy accept;", to_agent);
     rules.chain("host", "type filter hook input priority 0; policy drop;", strings(&HOST));
 
-    rules.set("with_ports", "type inet_proto;", ["6", "17"].map(str::to_owned));
-    for group in &network.groups {
-        add_group(&mut rules, group);
-    }
-    for nic in &network.nics {
-        add_nic(&mut rules, nic);
-    }
+    add_groups(&mut rules, network);
     let jumps = |suffix: &str| {
         let jump = |nic: &LocalNic| (format!("\"{}\"", nic.tap()), format!("jump {}_{suffix}", nic.tap()));
         network.nics.iter().map(jump).collect::<Vec<_>>()
@@ -132,6 +128,13 @@ pub(crate) fn rules(network: &Network, health: &HealthResults, host: IpAddr, has
         external::add(&mut rules, network);
     }
     rules
+}
+
+/// Adds the chains `TAP_out` and `TAP_in` of each NIC, which apply its security groups.
+fn add_groups(rules: &mut Ruleset, network: &Network) {
+    rules.set("with_ports", "type inet_proto;", ["6", "17"].map(str::to_owned));
+    network.groups.iter().for_each(|group| add_group(rules, group));
+    network.nics.iter().for_each(|nic| add_nic(rules, nic));
 }
 
 fn add_group(rules: &mut Ruleset, group: &SecurityGroup) {

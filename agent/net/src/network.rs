@@ -4,6 +4,7 @@
 //! even when read from a ledger, so kernel configuration can be generated from it without further validation.
 
 mod balancer;
+mod bridging;
 mod check;
 pub(crate) mod connection;
 pub(crate) mod health;
@@ -13,7 +14,7 @@ pub(crate) mod reserved;
 mod router;
 #[cfg(test)]
 pub(crate) mod tests;
-mod text;
+pub(crate) mod text;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -28,6 +29,7 @@ pub use balancer::{
     AcmeChallenges, Backend, Balancer, Front, FrontRole, Frontend, HealthCheck, HttpCheck, HttpRoute,
     HttpSettings, MemberTls, PemBundle,
 };
+pub use bridging::{Bridging, ProviderLink};
 pub use check::InvalidNetwork;
 use mac::Mac;
 pub use router::{CustomRoute, NatGateway, Router};
@@ -72,6 +74,13 @@ impl Network {
         fronts.for_each(|front| front.public_addresses.retain(|pair| is_served(pair.public)));
         let gateways = network.0.routers.iter_mut().flat_map(|router| &mut router.nat);
         gateways.for_each(|nat| nat.is_local &= is_served(nat.public_address));
+        network
+    }
+
+    /// Returns the network with further addresses for its NICs, which their guests use without having declared them.
+    pub(crate) fn with_used_addresses(&self, used: impl Fn(&LocalNic) -> Vec<IpAddr>) -> Network {
+        let mut network = self.clone();
+        network.0.nics.iter_mut().for_each(|nic| nic.addresses.extend(used(nic)));
         network
     }
 
@@ -156,6 +165,9 @@ pub struct NetworkSpec {
     /// The network's NAT gateways, and the NICs that its routes lead to.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub routers: Vec<Router>,
+    /// Present if the network is bridged to a provider network. It then has no tunnel, routes, remote NICs, balancers or routers.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub bridging: Option<Bridging>,
 }
 
 /// A subnet and its routes.

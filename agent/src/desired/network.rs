@@ -3,10 +3,10 @@
 use super::hostname::short;
 use super::wire::uid;
 use rempart_net::{
-    AcmeChallenges, Backend, Balancer, CustomRoute, Direction, Front, FrontRole, Frontend, Gateway,
+    AcmeChallenges, Backend, Balancer, Bridging, CustomRoute, Direction, Front, FrontRole, Frontend, Gateway,
     HealthCheck, HttpCheck, HttpRoute, HttpSettings, IcmpType, IpVersion, LocalNic, MemberTls, NatGateway,
-    Network, NetworkSpec, Peers, PemBundle, PortRange, PublicAddress, RemoteNic, Route, Router, Rule,
-    SecurityGroup, Subnet,
+    Network, NetworkSpec, Peers, PemBundle, PortRange, ProviderLink, PublicAddress, RemoteNic, Route, Router,
+    Rule, SecurityGroup, Subnet,
 };
 use rempart_proto::agent::v1 as wire;
 use std::str::FromStr;
@@ -46,9 +46,28 @@ pub(super) fn network(message: wire::Network) -> Result<DesiredNetwork, String> 
         nics: all(message.nics, local_nic)?,
         balancers: all(message.balancers, balancer)?,
         routers: all(message.routers, router)?,
+        bridging: message.bridging.map(bridging).transpose()?,
     };
     let network = Network::try_from(spec).map_err(|invalid| invalid.to_string())?;
     Ok(DesiredNetwork { uid: network_uid, network: Some(Arc::new(network)) })
+}
+
+fn bridging(bridging: wire::Bridging) -> Result<Bridging, String> {
+    Ok(Bridging {
+        link: bridging.link.map(provider_link).transpose()?,
+        gateways: parsed(&bridging.gateways)?,
+        servers: parsed(&bridging.servers)?,
+        server_macs: parsed(&bridging.server_macs)?,
+        closes_servers: bridging.closes_servers,
+        api: parsed(&bridging.api)?,
+        any_address: bridging.any_address,
+        dhcp_servers: bridging.dhcp_servers,
+    })
+}
+
+/// Parses and validates the link to a provider network.
+pub(crate) fn provider_link(link: wire::ProviderLink) -> Result<ProviderLink, String> {
+    (link.interface, link.vlan).try_into()
 }
 
 fn subnet(subnet: wire::Subnet) -> Result<Subnet, String> {
@@ -234,7 +253,8 @@ fn all<T, U>(messages: Vec<T>, one: impl FnMut(T) -> Result<U, String>) -> Resul
     messages.into_iter().map(one).collect()
 }
 
-fn parsed<T: FromStr>(texts: &[String]) -> Result<Vec<T>, String> {
+/// Parses a list of addresses or CIDR blocks.
+pub(crate) fn parsed<T: FromStr, C: FromIterator<T>>(texts: &[String]) -> Result<C, String> {
     texts.iter().map(|text| parse(text)).collect()
 }
 

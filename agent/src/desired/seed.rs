@@ -1,8 +1,12 @@
 //! The data with which a guest configures itself at its first boot.
 
+use super::network::parsed;
+use ipnet::IpNet;
 use rempart_net::Mac;
+use rempart_proto::agent::v1 as wire;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::net::IpAddr;
 
 /// Data for cloud-init, cloudbase-init or Ignition. This is tenant data, so `Debug` shows sizes only.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +39,36 @@ pub struct SeedNic {
     pub ipv4: bool,
     /// Whether the guest should request an IPv6 address.
     pub ipv6: bool,
+    /// The configuration of an interface that has no DHCP server. It replaces both requests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fixed: Option<StaticAddresses>,
+}
+
+/// The static configuration of an interface.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StaticAddresses {
+    /// The addresses, each with the prefix length of its subnet.
+    pub addresses: Vec<(IpAddr, u8)>,
+    /// The default gateways, at most one per IP version.
+    pub gateways: Vec<IpAddr>,
+    /// The DNS servers.
+    pub resolvers: Vec<IpAddr>,
+}
+
+impl SeedNic {
+    /// Parses and validates a message.
+    pub(super) fn from_wire(message: wire::SeedNic) -> Result<SeedNic, String> {
+        let fixed = |fixed: wire::StaticAddresses| {
+            let addresses: Vec<IpNet> = parsed(&fixed.addresses)?;
+            Ok::<_, String>(StaticAddresses {
+                addresses: addresses.iter().map(|address| (address.addr(), address.prefix_len())).collect(),
+                gateways: parsed(&fixed.gateways)?,
+                resolvers: parsed(&fixed.resolvers)?,
+            })
+        };
+        let fixed = message.fixed.map(fixed).transpose()?;
+        Ok(SeedNic { mac: message.mac.parse()?, ipv4: message.ipv4, ipv6: message.ipv6, fixed })
+    }
 }
 
 impl Seed {

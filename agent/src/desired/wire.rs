@@ -443,13 +443,8 @@ fn seed(message: wire::Seed) -> Result<Seed, String> {
         user_data: message.user_data,
         admin_password: message.admin_password,
         ignition: false,
-        nics: message.nics.into_iter().map(seed_nic).collect::<Result<_, _>>()?,
+        nics: message.nics.into_iter().map(SeedNic::from_wire).collect::<Result<_, _>>()?,
     })
-}
-
-fn seed_nic(message: wire::SeedNic) -> Result<SeedNic, String> {
-    let wire::SeedNic { mac, ipv4, ipv6 } = message;
-    Ok(SeedNic { mac: mac.parse()?, ipv4, ipv6 })
 }
 
 fn presence(presence: wire::Presence) -> Result<Presence, String> {

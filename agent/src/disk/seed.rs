@@ -13,11 +13,9 @@ use crate::desired::hostname::hostname;
 use crate::desired::{Seed, SeedNic};
 use crate::durable;
 use fatfs::{Date, DateTime, FileSystem, FormatVolumeOptions, FsOptions, Time, TimeProvider};
-use rempart_net::Mac;
 use serde::Serialize;
 use serde_json::ser::Formatter;
 use sha2::{Digest, Sha256};
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Cursor, Write};
 use std::os::unix::fs::FileExt;
@@ -25,6 +23,7 @@ use std::path::Path;
 
 mod config_drive;
 mod guest;
+mod network;
 #[cfg(test)]
 mod tests;
 
@@ -51,57 +50,6 @@ struct VendorData<'a> {
     ssh_authorized_keys: &'a [String],
 }
 
-/// The guest's network configuration (cloud-init format version 2). Interfaces are matched by MAC address, whatever the guest names
-/// them. Addresses come from DHCP, because cloud-init applies this only once per instance id.
-#[derive(Serialize)]
-struct NetworkConfig {
-    version: u8,
-    ethernets: BTreeMap<String, Ethernet>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "kebab-case")]
-struct Ethernet {
-    #[serde(rename = "match")]
-    which: MacAddress,
-    dhcp4: bool,
-    dhcp6: bool,
-    /// systemd-networkd requires the same overrides for both IP versions.
-    dhcp4_overrides: DhcpOverrides,
-    dhcp6_overrides: DhcpOverrides,
-}
-
-#[derive(Serialize)]
-struct MacAddress {
-    macaddress: Mac,
-}
-
-#[derive(Clone, Copy, Serialize)]
-#[serde(rename_all = "kebab-case")]
-struct DhcpOverrides {
-    /// Route metric, which makes the first interface the default route.
-    route_metric: usize,
-    /// Whether unqualified names resolve to the network's instances.
-    use_domains: bool,
-}
-
-impl NetworkConfig {
-    fn from_nics(nics: &[SeedNic]) -> NetworkConfig {
-        let ethernet = |(number, nic): (usize, &SeedNic)| {
-            let overrides = DhcpOverrides { route_metric: 100 * (number + 1), use_domains: true };
-            let ethernet = Ethernet {
-                which: MacAddress { macaddress: nic.mac },
-                dhcp4: nic.ipv4,
-                dhcp6: nic.ipv6,
-                dhcp4_overrides: overrides,
-                dhcp6_overrides: overrides,
-            };
-            (format!("nic{number}"), ethernet)
-        };
-        NetworkConfig { version: 2, ethernets: nics.iter().enumerate().map(ethernet).collect() }
-    }
-}
-
 /// Writes the seed image atomically, readable by its owner alone.
 pub fn write(path: &Path, seed: &Seed) -> Result<(), DiskError> {
     durable::replace(path, &image(seed)?).map_err(DiskError::at(path))
@@ -119,9 +67,10 @@ pub fn fingerprint(seed: &Seed) -> String {
         hasher.update((field.len() as u64).to_be_bytes());
         hasher.update(field);
     }
-    for SeedNic { mac, ipv4, ipv6 } in &seed.nics {
+    for SeedNic { mac, ipv4, ipv6, fixed } in &seed.nics {
         hasher.update(mac.0);
         hasher.update([u8::from(*ipv4), u8::from(*ipv6)]);
+        fixed.iter().for_each(|fixed| hasher.update(json(fixed).unwrap_or_default()));
     }
     if seed.ignition {
         hasher.update("ignition");
@@ -177,7 +126,7 @@ fn no_cloud_image(seed: &Seed) -> Result<Vec<u8>, DiskError> {
     vendor_data.extend(json(&VendorData { ssh_authorized_keys: &seed.ssh_keys }).map_err(too_large)?);
     let meta_data = json(&meta_data).map_err(too_large)?;
     let user_data = guest::user_data(&seed.user_data);
-    let network_config = json(&NetworkConfig::from_nics(&seed.nics)).map_err(too_large)?;
+    let network_config = json(&network::NetworkConfig::from_nics(&seed.nics)).map_err(too_large)?;
     let mut files =
         vec![("meta-data", &*meta_data), ("user-data", &*user_data), ("vendor-data", &vendor_data)];
     // Without it, cloud-init asks for an address on the first interface that is connected.

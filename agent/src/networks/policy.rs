@@ -1,17 +1,16 @@
 //! The installation's network policy on this host, and the survey of the host's own network that the controllers get in return.
 
-use std::net::AddrParseError;
 use std::path::Path;
-use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
 use rempart_identity::file::write_public;
-use rempart_net::{HostPolicy, HostSurvey};
+use rempart_net::{HostPolicy, HostSurvey, ProviderLinkSurvey, ProviderNetwork};
 use rempart_proto::agent::v1 as wire;
 
 use super::Networks;
+use crate::desired::network::{parsed, provider_link};
 use crate::stop::StopSignal;
 
 /// The interval between surveys. It bounds the guests' outage after another program has flushed the host's rules.
@@ -27,8 +26,14 @@ impl Networks {
     pub fn set_policy(&self, message: &wire::HostPolicy) -> io::Result<()> {
         let policy = HostPolicy {
             host_uplink: message.host_uplink,
-            servers: parse_all(&message.servers)?,
-            api: parse_all(&message.api)?,
+            servers: parsed(&message.servers).map_err(io::Error::other)?,
+            api: parsed(&message.api).map_err(io::Error::other)?,
+            provider_networks: message
+                .provider_networks
+                .iter()
+                .map(provider_network)
+                .collect::<Result<_, _>>()
+                .map_err(io::Error::other)?,
         };
         self.plane.set_policy(policy.clone());
         self.policy_changed.notify_one();
@@ -73,13 +78,32 @@ impl Networks {
                 .problems
                 .iter()
                 .for_each(|problem| tracing::warn!(problem, "guests may have no internet access"));
+            // The links of bridged networks follow the host's interfaces.
+            self.notify();
             self.reports.survey.send_replace(Some(survey));
         }
     }
 }
 
-fn parse_all<T: FromStr<Err = AddrParseError>, C: FromIterator<T>>(addresses: &[String]) -> io::Result<C> {
-    addresses.iter().map(|address| address.parse().map_err(io::Error::other)).collect()
+fn provider_network(message: &wire::ProviderNetwork) -> Result<ProviderNetwork, String> {
+    Ok(ProviderNetwork {
+        name: message.name.clone(),
+        link: provider_link(message.link.clone().unwrap_or_default())?,
+        mtu: message.mtu,
+        blocks: parsed(&message.blocks)?,
+        gateways: parsed(&message.gateways)?,
+    })
+}
+
+fn link_message(survey: ProviderLinkSurvey) -> wire::ProviderLinkSurvey {
+    let (interface, vlan) = survey.link.into();
+    wire::ProviderLinkSurvey {
+        name: survey.name,
+        link: Some(wire::ProviderLink { interface, vlan }),
+        problem: survey.problem,
+        addresses: survey.addresses.iter().map(ToString::to_string).collect(),
+        macs: survey.macs.iter().map(ToString::to_string).collect(),
+    }
 }
 
 fn message(survey: HostSurvey, check: Option<wire::CheckResult>) -> wire::HostSurvey {
@@ -89,6 +113,7 @@ fn message(survey: HostSurvey, check: Option<wire::CheckResult>) -> wire::HostSu
         forwards_ipv6: survey.forwards_ipv6,
         problems: survey.problems,
         check,
+        provider_links: survey.provider_links.into_iter().map(link_message).collect(),
         routed_blocks: survey.routed_blocks.iter().map(ToString::to_string).collect(),
     }
 }

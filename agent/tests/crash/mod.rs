@@ -403,6 +403,7 @@ fn network(nics: &[Nic]) -> Network {
         packets_per_second: 1000,
     };
     let spec = NetworkSpec {
+        bridging: None,
         balancers: Vec::new(),
         routers: Vec::new(),
         blocks_smtp: false,

@@ -134,6 +134,9 @@ pub struct NetworkOptions {
     /// Allocates a public IPv4 address.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub public_ip: bool,
+    /// The NIC's addresses in its subnet; by default, the server chooses them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub addresses: Vec<String>,
 }
 
 /// Request body of `restore`. The path names the new instance, in any workspace of the backup's tenant.

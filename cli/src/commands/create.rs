@@ -91,6 +91,9 @@ pub(crate) struct NewNetwork {
     /// IPv4 address range (default: chosen by the server)
     #[arg(long, value_name = "CIDR", value_parser = block)]
     cidr: Option<String>,
+    /// Bridge the network to this VLAN or bridge of the site, which an operator has offered to the tenant
+    #[arg(long, value_name = "NAME", value_parser = argument::name, conflicts_with = "cidr")]
+    provider_network: Option<String>,
     /// Network SKU (bandwidth), if not the default; see rempart list network-skus
     #[arg(long)]
     sku: Option<String>,
@@ -212,6 +215,7 @@ async fn network(session: &Session<'_>, new: &NewNetwork) -> Result<()> {
     let network = session.urn(Kind::Network, &new.name)?;
     let mut request = CreateNetwork::default();
     request.cidr = new.cidr.clone();
+    request.provider_network = new.provider_network.clone();
     request.sku =
         new.sku.as_deref().map(|sku| name_beside(session, &network, Kind::NetworkSku, sku)).transpose()?;
     let request = Workflow::CreateNetwork(request);

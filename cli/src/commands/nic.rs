@@ -1,5 +1,7 @@
 //! `nic attach` and `nic detach`.
 
+use std::net::IpAddr;
+
 use rempart_api::Kind;
 use rempart_api::workflow::{AttachNic, ChangeAction, DetachNic, Workflow};
 
@@ -32,6 +34,9 @@ guest gets the NIC by hot-plug, and must configure it, usually with DHCP.")]
         /// Allocate a public IPv4 address for a new NIC
         #[arg(long)]
         public_ip: bool,
+        /// Address of a new NIC in its network; may be repeated (default: chosen by the server)
+        #[arg(long = "address", value_name = "ADDRESS")]
+        addresses: Vec<IpAddr>,
     },
     /// Detach a NIC from a stopped instance, and keep it with its addresses
     #[command(
@@ -48,12 +53,13 @@ guest gets the NIC by hot-plug, and must configure it, usually with DHCP.")]
 
 pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let (args, nic, request, outcome) = match command {
-        Command::Attach { instance, nic, security_groups, public_ip } => {
+        Command::Attach { instance, nic, security_groups, public_ip, addresses } => {
             let mut attach = AttachNic::default();
             attach.nic = nic.clone();
             attach.network.name = session.settings.network.clone();
             attach.network.security_groups = security_groups.clone();
             attach.network.public_ip = *public_ip;
+            attach.network.addresses = addresses.iter().map(IpAddr::to_string).collect();
             (instance, nic.as_deref(), Workflow::AttachNic(attach), "attached to")
         }
         Command::Detach { instance, nic } => {

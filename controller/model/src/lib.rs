@@ -44,7 +44,7 @@ pub use self::core::command::inference::ModelCommand;
 pub use self::core::command::members::{ImageAccess, InvitedAccount, MemberCommand, MemberEvent};
 pub use self::core::command::network::{
     CheckKey, CheckResult, CheckRound, FleetNetworkState, HealthResult, HealthResults, HostUplink,
-    NetworkCommand, ServerAddresses,
+    NetworkCommand, ProviderLink, ProviderLinkReport, ServerAddresses,
 };
 pub use self::core::command::sessions::{NewSession, SessionCommand};
 pub use self::core::command::users::{UserCommand, UserEvent};
@@ -125,6 +125,7 @@ pub use network::desired::{
     RemoteNic,
 };
 pub use network::policy::{CheckPeer, is_public};
+pub use network::provider_networks::desired::{DesiredBridging, Servers, StaticAddresses};
 pub use network::trace::{trace, trace_to_balancer, trace_to_public_address};
 pub use preview::{preview_drain, preview_migration};
 pub use standing::{Audience, limit_seconds, scaled, standing};

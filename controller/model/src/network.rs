@@ -1,4 +1,5 @@
-//! Tenant networks: their blocks, addresses, routes, security groups, NAT gateways, load balancers and certificates, and the installation's network policy.
+//! Tenant networks: their blocks, addresses, routes, security groups, NAT gateways, load balancers and certificates, and the installation's
+//! provider networks and network policy.
 
 mod address_pools;
 mod addresses;
@@ -13,6 +14,7 @@ pub(crate) mod nat_gateways;
 pub(crate) mod nics;
 pub(crate) mod overlap;
 pub(crate) mod policy;
+pub(crate) mod provider_networks;
 pub(crate) mod routes;
 mod rules;
 pub(crate) mod security_groups;

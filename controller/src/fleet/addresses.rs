@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use rempart_api::Timestamp;
 use rempart_api::fleet_network::CheckFailure;
+use rempart_api::{Kind, Timestamp, Urn};
 use rempart_model::{
-    CheckResult, ClusterVersion, Command, HostAddressesCommand, HostUplink, NetworkCommand, is_public,
+    CheckResult, ClusterVersion, Command, HostAddressesCommand, HostUplink, NetworkCommand, ProviderLink,
+    ProviderLinkReport, is_public,
 };
 use rempart_proto::agent::v1::{self as proto, Hello, HostSurvey, PublicAddresses};
 use tonic::Status;
@@ -16,6 +17,8 @@ use super::{Fleet, SessionGuard};
 /// Limit of each list. It keeps the command well below the size limit of a log entry.
 const MAX_ADDRESSES: usize = 8192;
 const MAX_PROBLEMS: usize = 20;
+/// Limit of the host's own addresses on one provider network.
+const MAX_LINK_ADDRESSES: usize = 32;
 
 /// The latest addresses reported in a session.
 pub(super) struct ReportedAddresses {
@@ -62,6 +65,7 @@ impl ReportedAddresses {
             forwards_ipv6: survey.forwards_ipv6,
             routed_blocks: survey.routed_blocks.iter().take(MAX_ADDRESSES).cloned().collect(),
             problems: survey.problems.iter().take(MAX_PROBLEMS).map(|problem| shortened(problem)).collect(),
+            provider_links: survey.provider_links.iter().map(link_report).collect(),
         });
         Ok(())
     }
@@ -69,15 +73,19 @@ impl ReportedAddresses {
     /// Proposes the addresses if the state lacks them and the cluster version allows it.
     pub(super) async fn record(&self, session: &SessionGuard) -> Result<(), Status> {
         let state = session.fleet.inner.replica.state();
-        if let Some(uplink) = &self.uplink
+        // An agent may still report on provider networks that a restored control plane does not have, or cannot store yet.
+        let known = |mut uplink: HostUplink| {
+            uplink
+                .provider_links
+                .retain(|name, _| state.get(&Urn::global(Kind::ProviderNetwork, name)).is_some());
+            uplink
+        };
+        if let Some(uplink) = self.uplink.clone().map(known)
             && state.core().version >= ClusterVersion::WITH_NETWORK_POLICY
-            && !state.knows_uplink(&session.host, uplink)
+            && !state.knows_uplink(&session.host, &uplink)
         {
             session
-                .commit(Command::Network(Box::new(NetworkCommand::Host(
-                    session.host.clone(),
-                    uplink.clone(),
-                ))))
+                .commit(Command::Network(Box::new(NetworkCommand::Host(session.host.clone(), uplink))))
                 .await?;
         }
         if let Some(result) =
@@ -96,6 +104,22 @@ impl ReportedAddresses {
         }
         session.commit(Command::HostAddresses(Box::new(self.provider.clone()))).await
     }
+}
+
+fn link_report(survey: &proto::ProviderLinkSurvey) -> (String, ProviderLinkReport) {
+    let link = survey.link.clone().unwrap_or_default();
+    let report = ProviderLinkReport {
+        link: ProviderLink { interface: shortened(&link.interface), vlan: link.vlan },
+        problem: survey.problem.as_deref().map(shortened),
+        addresses: survey
+            .addresses
+            .iter()
+            .take(MAX_LINK_ADDRESSES)
+            .filter_map(|text| text.parse().ok())
+            .collect(),
+        macs: survey.macs.iter().take(MAX_LINK_ADDRESSES).filter_map(|text| text.parse().ok()).collect(),
+    };
+    (survey.name.clone(), report)
 }
 
 fn check_result(result: &proto::CheckResult) -> CheckResult {

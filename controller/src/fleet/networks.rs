@@ -1,15 +1,16 @@
 //! Builds network messages for a host. A network is sent in full whenever it differs from the last one sent.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use prost::Message as _;
 use rempart_api::fleet_network::NetworkPolicy;
 use rempart_api::network::{Direction, IpVersion};
+use rempart_api::provider_network::{DEFAULT_MTU, ProviderNetworkSpec};
 use rempart_api::{Kind, Urn};
 use rempart_model::{
-    DesiredGroup, DesiredNetwork, DesiredRouter, DesiredRule, DesiredSubnet, FleetNetworkState, LocalNic,
-    Peers, RemoteNic, State,
+    DesiredBridging, DesiredGroup, DesiredNetwork, DesiredRouter, DesiredRule, DesiredSubnet,
+    FleetNetworkState, LocalNic, Peers, ProviderLink, RemoteNic, ServerAddresses, State,
 };
 use rempart_proto::agent::v1 as proto;
 use uuid::Uuid;
@@ -25,6 +26,8 @@ pub(super) struct CarriedNetworks {
     carries: bool,
     /// The policy that the host's networks and guests were last compiled with.
     compiled_with: NetworkPolicy,
+    /// Likewise the addresses of the controllers, which bridged networks list.
+    compiled_controllers: BTreeMap<u64, ServerAddresses>,
     /// The last policy that was sent.
     sent_policy: Option<proto::HostPolicy>,
     /// The inputs of that policy: [`State::servers_changed`], and the installation's network settings.
@@ -47,7 +50,13 @@ impl CarriedNetworks {
 
     /// Returns whether the installation's policy has changed since the last call.
     pub(super) fn policy_changed(&mut self, state: &State) -> bool {
+        let controllers = &state.core().network.controllers;
+        let has_moved = self.compiled_controllers != *controllers;
+        if has_moved {
+            self.compiled_controllers.clone_from(controllers);
+        }
         std::mem::replace(&mut self.compiled_with, state.network_policy()) != self.compiled_with
+            || has_moved && state.provider_networks().next().is_some()
     }
 
     /// Returns the policy for a host that carries networks, unless its agent has it already.
@@ -66,6 +75,12 @@ impl CarriedNetworks {
             servers: to_strings(servers.public),
             api: to_strings(servers.api),
             check: check_order(state, host),
+            provider_networks: state
+                .provider_networks()
+                .filter_map(|(name, spec)| {
+                    Some(provider_network(name, spec, state.provider_link(host, spec)?))
+                })
+                .collect(),
         };
         (self.sent_policy.replace(policy.clone()).as_ref() != Some(&policy)).then_some(policy)
     }
@@ -153,6 +168,34 @@ fn message(network: DesiredNetwork, sealer: &Sealer) -> proto::Network {
         remote_nics: network.remote_nics.into_iter().map(remote_nic).collect(),
         groups: network.groups.into_iter().map(group).collect(),
         nics: network.nics.into_iter().map(local_nic).collect(),
+        bridging: network.bridging.map(bridging),
+    }
+}
+
+fn provider_network(name: &str, spec: &ProviderNetworkSpec, link: ProviderLink) -> proto::ProviderNetwork {
+    proto::ProviderNetwork {
+        name: name.to_owned(),
+        link: Some(provider_link(link)),
+        mtu: spec.mtu.unwrap_or(DEFAULT_MTU),
+        blocks: spec.cidr.ipv4.iter().chain(&spec.cidr.ipv6).cloned().collect(),
+        gateways: spec.gateways.clone().unwrap_or_default(),
+    }
+}
+
+fn provider_link(ProviderLink { interface, vlan }: ProviderLink) -> proto::ProviderLink {
+    proto::ProviderLink { interface, vlan }
+}
+
+fn bridging(bridging: DesiredBridging) -> proto::Bridging {
+    proto::Bridging {
+        link: bridging.link.map(provider_link),
+        gateways: to_strings(bridging.gateways),
+        servers: to_strings(bridging.servers.addresses),
+        server_macs: to_strings(bridging.servers.macs),
+        closes_servers: bridging.closes_servers,
+        api: to_strings(bridging.servers.api),
+        any_address: bridging.any_address,
+        dhcp_servers: bridging.dhcp_servers,
     }
 }
 

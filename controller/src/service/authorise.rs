@@ -79,9 +79,12 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
             _ => operator || (matches!(call, Call::Get { .. } | Call::Explain { .. }) && may()),
         },
         Kind::Session => false,
-        Kind::Host | Kind::Migration | Kind::TokenRevocation | Kind::AddressPool | Kind::BackupTarget => {
-            operator
-        }
+        Kind::Host
+        | Kind::Migration
+        | Kind::TokenRevocation
+        | Kind::AddressPool
+        | Kind::ProviderNetwork
+        | Kind::BackupTarget => operator,
         _ if urn.tenant() == SHARED_TENANT => operator || (!call.is_write() && is_shared(urn.kind())),
         // Naming a digest would give access to bytes that others uploaded.
         _ if matches!(call, Call::Fill { uploaded: false, .. }) => false,

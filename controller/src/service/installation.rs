@@ -140,6 +140,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         pools: &pools,
         network: &state.fleet_network(crate::replica::now()),
         pending_routes: &Vec::from_iter(state.pending_routes()),
+        provider_problems: &state.provider_network_problems(),
         failover: &failover,
         fence_obstacles: &fence_obstacles,
         outdated_hosts: &Vec::from_iter(state.outdated_hosts().map(str::to_owned)),

@@ -42,6 +42,9 @@ const ACTIONS: [WorkflowAction; 11] = [
     ("move", "Move a public IP; without a destination, detach it", schema::<api::MoveAddress>),
 ];
 
+/// Options that are accepted, but that few assistants need. Their schemas would lengthen every prompt.
+const RARE_OPTIONS: [&str; 2] = ["addresses", "providerNetwork"];
+
 /// Returns the names of the actions that are workflows.
 pub(crate) fn actions() -> impl Iterator<Item = &'static str> {
     ACTIONS.iter().map(|(action, ..)| *action)
@@ -74,7 +77,10 @@ fn shorten(schema: &mut Value) {
             ("description", Value::String(text)) => text.truncate(text.find("\n\n").unwrap_or(text.len())),
             // An optional field is omitted rather than null.
             ("type", types) if types[1] == "null" => *types = types[0].take(),
-            ("properties", Value::Object(properties)) => properties.values_mut().for_each(shorten),
+            ("properties", Value::Object(properties)) => {
+                properties.retain(|name, _| !RARE_OPTIONS.contains(&name.as_str()));
+                properties.values_mut().for_each(shorten);
+            }
             ("anyOf" | "oneOf", Value::Array(alternatives)) => alternatives.iter_mut().for_each(shorten),
             ("items", items) => shorten(items),
             _ => {}

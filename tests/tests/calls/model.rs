@@ -309,9 +309,12 @@ impl Model {
         let allowed = match urn.kind() {
             Kind::Region => reads,
             Kind::Model => reads || operates,
-            Kind::Host | Kind::User | Kind::TokenRevocation | Kind::AddressPool | Kind::BackupTarget => {
-                operates
-            }
+            Kind::Host
+            | Kind::User
+            | Kind::TokenRevocation
+            | Kind::AddressPool
+            | Kind::ProviderNetwork
+            | Kind::BackupTarget => operates,
             Kind::Tenant => operates || (verbs == VerbSet::GET && holds),
             _ if urn.tenant() == "public" => operates || (reads && is_catalogue),
             _ if urn.kind().info().catalogue => reads && (holds || state.knows(urn.tenant(), caller)),

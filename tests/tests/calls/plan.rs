@@ -105,18 +105,18 @@ pub(crate) fn rare_calls() -> Vec<Call> {
         .iter()
         .rev()
         .flat_map(|item| [call(item.0, Operation::Get), put(item), call(item.0, Operation::Delete)]);
-    let region = Call {
+    let regions = names(Kind::Region).iter().map(|name| Call {
         caller: OUTSIDER,
-        urn: Urn::global(Kind::Region, "local"),
+        urn: Urn::global(Kind::Region, name),
         operation: Operation::Get,
         version: None,
-    };
-    chain.iter().map(put).chain(teardown).chain([region]).collect()
+    });
+    chain.iter().map(put).chain(teardown).chain(regions).collect()
 }
 
 /// Returns the final calls: rewrites every resource unchanged, deletes it (dependents first), and then reads one name of each kind.
 pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
-    const ORDER: [Kind; 35] = [
+    const ORDER: [Kind; 36] = [
         Kind::ModelEndpoint,
         Kind::LoadBalancer,
         Kind::NatGateway,
@@ -145,6 +145,7 @@ pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
         Kind::User,
         Kind::TokenRevocation,
         Kind::AddressPool,
+        Kind::ProviderNetwork,
         Kind::BackupTarget,
         Kind::Model,
         Kind::Host,
@@ -194,10 +195,11 @@ fn unusual_operation(rng: &mut SeededRng) -> Operation {
 
 /// Picks a kind, favouring those with many dependencies and those that the caller is responsible for.
 fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
-    const OPERATOR_KINDS: [(usize, Kind); 12] = [
+    const OPERATOR_KINDS: [(usize, Kind); 13] = [
         (3, Kind::Host),
         (3, Kind::Tenant),
         (2, Kind::AddressPool),
+        (2, Kind::ProviderNetwork),
         (2, Kind::BackupTarget),
         (2, Kind::Model),
         (2, Kind::TokenRevocation),
@@ -274,7 +276,7 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         Kind::AddressPool => &["a1", "a2"],
         // There is no host that could take a snapshot or backup.
         Kind::Snapshot | Kind::Backup | Kind::BackupSchedule | Kind::BackupBucket => &["k0"],
-        Kind::BackupTarget | Kind::Model => &["b0"],
+        Kind::BackupTarget | Kind::Model | Kind::ProviderNetwork => &["b0"],
         // No model gets its file.
         Kind::ModelEndpoint => &["e0"],
         Kind::LoadBalancer | Kind::Certificate | Kind::NatGateway => &["l0"],

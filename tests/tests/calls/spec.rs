@@ -64,6 +64,9 @@ pub(crate) fn generate(rng: &mut SeededRng, urn: &Urn, key: &str) -> Value {
             json!({ "place": "s3://mine", "endpoint": "https://s3.example", "accessKeyId": "a", "secretAccessKey": "b" })
         }
         Kind::BackupTarget => json!({ "place": rng.pick(&["/mnt/a", "/mnt/a", "/mnt/b", "backups"]) }),
+        Kind::ProviderNetwork => {
+            json!({ "interface": rng.pick(&["br0", "br0", "bond0", "-"]), "cidr": { "ipv4": "192.0.2.0/24" } })
+        }
         Kind::Model => {
             json!({ "sha256": "a".repeat(64), "license": rng.pick(&["mit", "mit", "apache-2.0", ""]) })
         }

@@ -176,9 +176,12 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         }
         ("rempart.identity", false, "members", "") => AccessClass::Owners,
         ("rempart.identity", false, "token-revocations", "") => AccessClass::Operators,
-        ("rempart.catalogue", false, "address-pools" | "backup-targets" | "regions", "") => {
-            AccessClass::Operators
-        }
+        (
+            "rempart.catalogue",
+            false,
+            "address-pools" | "backup-targets" | "provider-networks" | "regions",
+            "",
+        ) => AccessClass::Operators,
         (_, false, "tenants", "public/skus/{name}") => AccessClass::Operators,
         ("rempart.tenancy", false, "tenants", "") => AccessClass::Tenants,
         ("rempart.tenancy", false, "workspace-quotas", "") => AccessClass::Administration,

@@ -174,6 +174,10 @@ fn sample_resources() -> Vec<(Urn, Value)> {
     vec![
         (Urn::global(Kind::Host, ITEM), json!({ "zone": "a" })),
         (Urn::global(Kind::AddressPool, ITEM), json!({ "blocks": ["203.0.113.0/31"] })),
+        (
+            Urn::global(Kind::ProviderNetwork, ITEM),
+            json!({ "interface": "br0", "cidr": { "ipv4": "192.0.2.0/24" } }),
+        ),
         (Urn::global(Kind::Model, ITEM), json!({"sha256": "a".repeat(64), "license": "mit"})),
         (Urn::global(Kind::User, ITEM), json!({})),
         (Urn::global(Kind::TokenRevocation, ITEM), json!({ "subject": "zed" })),

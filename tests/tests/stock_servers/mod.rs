@@ -15,6 +15,7 @@ mod gpus;
 mod guest;
 mod migration;
 mod nfs;
+mod provider_networks;
 mod releases;
 mod routers;
 mod servers;
@@ -148,6 +149,14 @@ async fn tpm_keeps_its_secret_under_kvm_and_apparmor() {
 async fn imported_guest_keeps_its_identity_under_kvm_and_apparmor() {
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     foreign::check(&servers).await;
+    assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "two emulated servers with a guest, for 12 minutes: make soak PART=stock-vlans"]
+async fn vlans_carry_a_guest_on_stock_kernels() {
+    let Some(servers) = StockServers::start(["host", "host"]).await else { return };
+    provider_networks::check(&servers).await;
     assert_no_denials(&servers);
 }
 

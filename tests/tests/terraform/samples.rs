@@ -69,6 +69,18 @@ pub(crate) fn samples() -> Vec<Sample> {
             json!({ "blocks": ["203.0.113.0/28", "198.51.100.0/28"] }),
         ),
         sample(
+            Urn::global(Kind::ProviderNetwork, "item"),
+            json!({ "interface": "br0", "zone": "a", "cidr": { "ipv4": "192.0.2.0/24" } }),
+            json!({
+                "interface": "bond0", "hostInterfaces": { "h1": "eno1" }, "vlan": 20, "mtu": 9000, "zone": "a", "dhcp": true,
+                "cidr": { "ipv4": "192.0.2.0/24" }, "gateways": ["192.0.2.1"], "resolvers": ["192.0.2.53"],
+                "grants": [{
+                    "tenant": "acme", "addresses": ["192.0.2.7"], "automaticAddresses": ["192.0.2.64/26"], "anyAddress": true,
+                    "customMacAddresses": true, "dhcpServers": true,
+                }],
+            }),
+        ),
+        sample(
             Urn::global(Kind::TokenRevocation, "item"),
             json!({ "subject": "zed" }),
             json!({ "subject": "zoe" }),

@@ -21,7 +21,7 @@ const FOREIGN_KINDS: Exceptions = &[
         "core",
         "ModelEndpoint Network NetworkSku Nic PublicIp Role RoleAssignment RouteTable Session Snapshot StorageSku",
     ),
-    ("core", "NatGateway Subnet TokenRevocation User WorkspaceQuota"),
+    ("core", "NatGateway ProviderNetwork Subnet TokenRevocation User WorkspaceQuota"),
     // A workspace contains networks.
     ("iam", "Network"),
     // Endpoints answer the challenges of their certificates.

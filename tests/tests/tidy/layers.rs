@@ -43,6 +43,7 @@ pub(crate) const NET: LayeredCrate = LayeredCrate {
         "addressing",
         "tunnels",
         "edge",
+        "provider_links",
         "uplink",
         "data_plane",
     ],

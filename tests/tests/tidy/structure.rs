@@ -104,8 +104,8 @@ const UNSAFE: Exceptions = &[
         "a libvirt call that the binding does not wrap; both parameters outlive the call",
     ),
     (
-        "agent/net/src/edge/announce.rs",
-        "a socket address for ARP packets, which no library provides; it points to its own array",
+        "agent/net/src/kernel/packet.rs",
+        "a link-layer socket address, which no library provides; it points to its own array",
     ),
     (
         "agent/src/vm/libvirt/events.rs",

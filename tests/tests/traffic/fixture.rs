@@ -196,6 +196,11 @@ impl Fixture {
         self.put(&urn, merge(spec, more)).await;
         self.wait_for_status(&urn, "to be active", |status| status["state"] == "active").await;
         self.alice.act(&urn, "start").await.expect("accepted");
+        self.wait_for_domain(name).await
+    }
+
+    /// Waits until a host has the domain of an instance.
+    pub(crate) async fn wait_for_domain(&self, name: &str) -> Guest {
         let (uid, host) = until_some(&format!("the domain of {name}"), WAIT_TIMEOUT, || async {
             self.domain(name).ok_or_else(|| "none".to_owned())
         })

@@ -8,6 +8,7 @@ mod hot_plug;
 mod login;
 mod outdated_agent;
 pub(crate) mod pebble;
+mod provider_networks;
 mod revocation;
 pub(crate) mod routers;
 mod uplink;

@@ -48,6 +48,12 @@ const ENTRIES: { [K in Kind]: KindEntry<K> } = {
   migration: { en: ["migration", "Migrations"], fr: ["migration", "Migrations", "f"], icon: "move" },
   region: { en: ["region", "Region"], fr: ["région", "Région", "f"] },
   "address-pool": { en: ["address pool", "Address pools"], fr: ["pool d’adresses", "Pools d’adresses", "m"], icon: "globe" },
+  "provider-network": {
+    en: ["provider network", "Provider networks"],
+    fr: ["réseau fournisseur", "Réseaux fournisseur", "m"],
+    icon: "network",
+    text: () => import("./provider-networks"),
+  },
   model: { en: ["model", "Models"], fr: ["modèle", "Modèles", "m"] },
   "model-endpoint": {
     en: ["model endpoint", "Model endpoints"],

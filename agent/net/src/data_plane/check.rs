@@ -1,8 +1,9 @@
-//! Tests the paths from this host to its peers, its gateways and its resolvers with real packets.
+//! Tests the paths from this host to its peers, its gateways, its resolvers and its provider networks with real packets.
 //!
 //! Every test repeats its probes until they succeed or the time is up, so a lost packet or a late peer is no failure.
 
 mod external;
+mod provider_networks;
 mod tunnel;
 
 use std::collections::BTreeMap;
@@ -35,7 +36,7 @@ pub struct CheckPeer {
 /// A test that has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckFailure {
-    /// The test: `tunnel`, `mtu`, `migration`, `gateway` or `dns`.
+    /// The test: `tunnel`, `mtu`, `migration`, `gateway`, `dns` or `provider-network`.
     pub test: &'static str,
     /// The names of the hosts at the other end, for a test between hosts.
     pub peers: Vec<String>,
@@ -57,6 +58,7 @@ impl DataPlane {
             let tests = [
                 ("tunnel", scope.spawn(|| self.check_tunnels(peers, underlay_mtu, is_over))),
                 ("migration", scope.spawn(|| check_migration_ports(peers, is_over))),
+                (provider_networks::TEST, scope.spawn(|| self.check_provider_networks(is_over))),
                 ("gateway", scope.spawn(|| self.check_outside(|_| external::check_gateways(is_over)))),
                 (
                     "dns",

@@ -33,16 +33,19 @@ impl DataPlane {
     }
 
     /// Takes the provider interface down and keeps it down until [`DataPlane::reconnect`]. The host then answers for no address
-    /// there, including its own. Guests that use the host's uplink lose it. Tenant networks keep working.
+    /// there, including its own. Guests that use the host's uplink lose it. Bridged networks lose their links with the next
+    /// [`DataPlane::repair_link`]. Other tenant networks keep working.
     ///
     /// # Errors
     /// When the kernel refuses the change.
     pub fn disconnect(&self) -> Result<(), Error> {
+        self.provider_links.set_disconnected(true);
         self.edge.as_ref().map_or_else(|| self.uplink.disconnect(), Edge::disconnect)
     }
 
     /// Ends [`DataPlane::disconnect`]. Returns true if the host was disconnected: its networks must then be applied again.
     pub fn reconnect(&self) -> bool {
+        self.provider_links.set_disconnected(false);
         self.edge.as_ref().map_or_else(|| self.uplink.reconnect(), Edge::reconnect)
     }
 }

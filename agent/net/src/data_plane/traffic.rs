@@ -10,12 +10,13 @@ use crate::data_plane::DataPlane;
 use crate::error::{Error, ErrorContext as _};
 use crate::firewall::balancers::COUNTERS;
 use crate::firewall::connection_limits::DROPPED;
+use crate::firewall::frames::FRAMES_TABLE;
 use crate::firewall::routers;
 use crate::kernel::links::{Traffic, with_links};
 use crate::kernel::namespace::in_namespace;
 use crate::kernel::ruleset::MAIN_TABLE;
 use crate::kernel::{connections, nft};
-use crate::network::Network;
+use crate::network::{LocalNic, Network};
 use crate::{edge, uplink};
 
 /// The connections that the guests of this host have opened to a load balancer.
@@ -140,17 +141,21 @@ impl DataPlane {
     pub fn traffic(&self, network: &Network) -> Result<BTreeMap<Uuid, Traffic>, Error> {
         let action = || format!("read the counters of network {}", network.uid);
         in_namespace(&self.path(network.uid), || {
-            let spoofed = nft::elements(MAIN_TABLE, "spoofed").with_action(action)?;
+            let is_bridged = network.bridging.is_some();
+            let spoofed = nft::elements(if is_bridged { FRAMES_TABLE } else { MAIN_TABLE }, "spoofed")
+                .with_action(action)?;
             let over_limit = nft::elements(MAIN_TABLE, DROPPED).with_action(action)?;
-            let counters = |uid, tap: &str, counted: &Traffic| {
+            let counters = |nic: &LocalNic, counted: &Traffic| {
+                let sender = if is_bridged { nic.mac.to_string() } else { nic.tap() };
                 let (spoofed_packets, over_limit_packets) =
-                    (packets(&spoofed, tap), packets(&over_limit, tap));
-                (uid, Traffic { spoofed_packets, over_limit_packets, ..*counted })
+                    (packets(&spoofed, &nic.tap()), packets(&over_limit, &sender));
+                (nic.uid, Traffic { spoofed_packets, over_limit_packets, ..*counted })
             };
             with_links(|_, links| {
-                let taps = network.nics.iter().map(|nic| (nic.uid, nic.tap()));
-                Ok(taps
-                    .filter_map(|(uid, tap)| Some(counters(uid, &tap, &links.get(&tap)?.traffic)))
+                Ok(network
+                    .nics
+                    .iter()
+                    .filter_map(|nic| Some(counters(nic, &links.get(&nic.tap())?.traffic)))
                     .collect())
             })
             .with_action(action)

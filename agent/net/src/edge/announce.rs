@@ -4,10 +4,10 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV6};
 
-use rustix::net::addr::{SocketAddrArg, SocketAddrLen, SocketAddrOpaque};
 use rustix::net::sockopt::{set_ipv6_multicast_hops, set_ipv6_multicast_loop};
 use rustix::net::{AddressFamily, SendFlags, SocketType, ipproto, sendto, socket};
 
+use crate::kernel::packet::BroadcastAddress;
 use crate::network::mac::Mac;
 
 /// Marks an announcement as a claim (see `ownership.rs`). Other stations ignore both places that carry it: the target hardware
@@ -70,28 +70,4 @@ fn advertise(index: u32, mac: Mac, address: Ipv6Addr, mark: Option<Mac>) -> io::
     set_ipv6_multicast_loop(&socket, false)?;
     sendto(&socket, &packet, SendFlags::empty(), &SocketAddrV6::new(ALL_NODES, 0, 0, index))?;
     Ok(())
-}
-
-/// The broadcast address of a device, as a `sockaddr_ll` for ARP.
-pub(super) struct BroadcastAddress([u8; 20]);
-
-impl BroadcastAddress {
-    pub(super) fn on(index: u32) -> BroadcastAddress {
-        let mut address = [0; 20];
-        address[..2].copy_from_slice(&AddressFamily::PACKET.as_raw().to_ne_bytes());
-        // EtherType of ARP.
-        address[2..4].copy_from_slice(&[8, 6]);
-        address[4..8].copy_from_slice(&index.to_ne_bytes());
-        address[11] = 6;
-        address[12..18].copy_from_slice(&[0xff; 6]);
-        BroadcastAddress(address)
-    }
-}
-
-// SAFETY: the pointer is to all bytes of a `sockaddr_ll`, which live as long as the call.
-#[allow(unsafe_code)]
-unsafe impl SocketAddrArg for BroadcastAddress {
-    unsafe fn with_sockaddr<R>(&self, f: impl FnOnce(*const SocketAddrOpaque, SocketAddrLen) -> R) -> R {
-        f(self.0.as_ptr().cast(), 20)
-    }
 }

@@ -14,10 +14,11 @@ use parking_lot::Mutex;
 use rustix::net::{RecvFlags, SendFlags, recv, sendto};
 use socket2::{Domain, Protocol, Socket, Type};
 
-use super::announce::{self, BroadcastAddress};
+use super::announce;
 use super::{Edge, ownership};
 use crate::kernel::links::Link;
 use crate::kernel::netlink::Netlink;
+use crate::kernel::packet::BroadcastAddress;
 use crate::kernel::tables::ForwardingTables;
 use crate::network::mac::Mac;
 

@@ -15,6 +15,9 @@ pub(crate) const DROPPED: &str = "over_limit";
 
 const BUCKET_SIZE: u64 = 64;
 
+/// The only key of a limit that is not the name of a device.
+const SENDER: &str = "ether saddr";
+
 /// Matches the first packet of a connection. `ct state new` alone matches every packet until a reply arrives.
 const FIRST_PACKET: &str = "ct state new ct status & confirmed == 0";
 
@@ -34,6 +37,12 @@ pub(super) fn limit_nics(rules: &mut Ruleset) {
     let hook = |hook| format!("type filter hook {hook} priority 20; policy accept;");
     rules.chain("limits_to_host", &hook("input"), [outbound.clone()]);
     rules.chain("limits", &hook("forward"), [outbound, inbound]);
+}
+
+/// Like [`limit_nics`] for a bridged network, whose rules know a guest by its MAC address. `from_guests` matches their packets.
+pub(super) fn limit_bridged_nics(rules: &mut Ruleset, from_guests: &str) {
+    let outbound = limit(rules, "outbound", from_guests, SENDER, connections::table_size() / 8);
+    rules.chain("limits", "type filter hook forward priority 20; policy accept;", [outbound]);
 }
 
 /// Limits each network to a quarter of the edge's table in each direction, which leaves room beside one NIC at its limit.
@@ -67,8 +76,9 @@ pub(crate) fn limit_uplink(rules: &mut Ruleset, from_guests: &str, to_guests: &s
 
 /// Adds a chain that allows `connections` for each value of `device`, and returns the rule that applies it to `packets`.
 fn limit(rules: &mut Ruleset, name: &str, packets: &str, device: &str, connections: u64) -> String {
-    rules.set(DROPPED, "type ifname; size 4096; flags dynamic;", []);
-    rules.set(name, "type ifname . mark; size 1048576; flags dynamic;", []);
+    let key = if device == SENDER { "ether_addr" } else { "ifname" };
+    rules.set(DROPPED, &format!("type {key}; size 4096; flags dynamic;"), []);
+    rules.set(name, &format!("type {key} . mark; size 1048576; flags dynamic;"), []);
     let buckets = (connections / BUCKET_SIZE).max(1);
     let lines = [
         format!("meta mark set numgen random mod {buckets}"),

@@ -53,6 +53,12 @@ impl Mac {
         Mac([0x02, 0xfc, 2, a, b, c])
     }
 
+    /// Returns the link-local IPv6 address that derives from this address (RFC 4291).
+    pub(crate) fn link_local(self) -> IpAddr {
+        let [a, b, c, d, e, f] = self.0;
+        IpAddr::from([0xfe, 0x80, 0, 0, 0, 0, 0, 0, a ^ 2, b, c, 0xff, 0xfe, d, e, f])
+    }
+
     pub(crate) fn is_unicast(self) -> bool {
         self.0[0] & 1 == 0 && self.0 != [0; 6]
     }

@@ -25,6 +25,10 @@ pub(crate) const WAN: &str = "wan";
 pub(crate) const TUNNEL: &str = "vx";
 pub(crate) const LOOPBACK: &str = "lo";
 
+/// The bridge of a bridged network, and its port to the site.
+pub(crate) const BRIDGE: &str = "br";
+pub(crate) const SITE: &str = "site";
+
 /// Name prefix of tap devices.
 pub(crate) const TAP_PREFIX: &str = "nic";
 

@@ -18,6 +18,7 @@ pub(crate) fn spec() -> NetworkSpec {
         packets_per_second: 0,
     };
     NetworkSpec {
+        bridging: None,
         uid: Uuid::from_u128(1),
         vni: 301,
         mtu: 1450,

@@ -16,20 +16,15 @@ fn parse<E: de::Error>(text: &str) -> Result<IpNet, E> {
 }
 
 /// The same format for lists of blocks.
-pub(super) mod list {
+pub(crate) mod list {
     use super::{Deserializer, IpNet, Serializer, parse};
     use serde::Deserialize as _;
 
-    pub(in crate::network) fn serialize<S: Serializer>(
-        blocks: &[IpNet],
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(blocks: &[IpNet], serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(blocks.iter().map(IpNet::to_string))
     }
 
-    pub(in crate::network) fn deserialize<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<Vec<IpNet>, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<IpNet>, D::Error> {
         Vec::<String>::deserialize(deserializer)?.iter().map(|text| parse(text)).collect()
     }
 }

@@ -9,6 +9,7 @@ use ipnet::IpNet;
 use serde::Deserialize;
 
 use crate::kernel::namespace::run;
+use crate::provider_links::survey::ProviderLinkSurvey;
 use crate::uplink::DEVICE_PREFIX;
 
 /// The files that name the host's resolvers. With systemd-resolved, the first has only its stub on the loopback interface.
@@ -27,6 +28,8 @@ pub struct HostSurvey {
     pub problems: Vec<String>,
     /// The public blocks that the provider routes to it.
     pub routed_blocks: Vec<IpNet>,
+    /// The state of its links to provider networks.
+    pub provider_links: Vec<ProviderLinkSurvey>,
 }
 
 /// An interface, as `ip -json address` lists it.
@@ -91,9 +94,19 @@ fn name_servers(configuration: &str) -> Vec<IpAddr> {
 /// # Errors
 /// When the rules cannot be listed.
 pub fn firewall_problems() -> io::Result<Vec<String>> {
+    problems_for(DEVICE_PREFIX)
+}
+
+/// Returns whether such a firewall makes no exception for `device`.
+pub(crate) fn drops_forwarded_packets(device: &str) -> io::Result<bool> {
+    problems_for(device).map(|problems| !problems.is_empty())
+}
+
+fn problems_for(device: &str) -> io::Result<Vec<String>> {
     let rules = run(Command::new("nft").args(["--terse", "--stateless", "list", "ruleset"]), "")?;
     let rules = String::from_utf8_lossy(&rules);
-    let mut problems: Vec<String> = rules.split("\n}\n").filter_map(table_problem).collect();
+    let mut problems: Vec<String> =
+        rules.split("\n}\n").filter_map(|table| table_problem(table, device)).collect();
     for (program, tables) in
         [("iptables-legacy", "ip_tables_names"), ("ip6tables-legacy", "ip6_tables_names")]
     {
@@ -107,23 +120,25 @@ pub fn firewall_problems() -> io::Result<Vec<String>> {
                 .iter()
                 .any(|rule| rules.contains(rule));
             problems.extend(
-                (drops && !has_exceptions(&rules, ["-i ", "-o "])).then(|| iptables_problem(program, &rules)),
+                (drops && !has_exceptions(&rules, device, ["-i ", "-o "]))
+                    .then(|| iptables_problem(program, &rules)),
             );
         }
     }
     Ok(problems)
 }
 
-/// Returns whether the rules name the guests' devices in both directions.
-fn has_exceptions(rules: &str, directions: [&str; 2]) -> bool {
+/// Returns whether the rules name `device` in both directions.
+fn has_exceptions(rules: &str, device: &str, directions: [&str; 2]) -> bool {
     directions
         .iter()
-        .all(|direction| rules.lines().any(|rule| rule.contains(direction) && rule.contains(DEVICE_PREFIX)))
+        .all(|direction| rules.lines().any(|rule| rule.contains(direction) && rule.contains(device)))
 }
 
-fn table_problem(table: &str) -> Option<String> {
+fn table_problem(table: &str, device: &str) -> Option<String> {
     let name = table.lines().find_map(|line| line.strip_prefix("table ")?.split(" {").next())?;
-    if !(name.starts_with("ip") || name.starts_with("inet")) || has_exceptions(table, ["iifname", "oifname"])
+    if !(name.starts_with("ip") || name.starts_with("inet"))
+        || has_exceptions(table, device, ["iifname", "oifname"])
     {
         return None;
     }

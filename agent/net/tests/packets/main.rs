@@ -16,6 +16,7 @@ mod isolation;
 mod lab;
 mod leftovers;
 mod ownership;
+mod provider_networks;
 mod rates;
 mod routers;
 mod tenant;

@@ -3,8 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use rempart_net::{
-    Balancer, DataPlane, Direction, FrontRole, LocalNic, Network, NetworkSpec, Peers, RemoteNic, Router,
-    Rule, SecurityGroup, Subnet,
+    Balancer, Bridging, DataPlane, Direction, FrontRole, LocalNic, Network, NetworkSpec, Peers, RemoteNic,
+    Router, Rule, SecurityGroup, Subnet,
 };
 use uuid::Uuid;
 
@@ -19,6 +19,7 @@ pub struct Tenant {
     pub blocks_smtp: bool,
     pub balancers: Vec<Balancer>,
     pub gateways: Vec<Router>,
+    pub bridging: Option<Bridging>,
     /// Tunnel addresses of hosts.
     pub tunnels: fn(u8) -> IpAddr,
 }
@@ -37,6 +38,7 @@ impl Tenant {
             blocks_smtp: false,
             balancers: Vec::new(),
             gateways: Vec::new(),
+            bridging: None,
             tunnels: tunnel_address,
         }
     }
@@ -99,6 +101,7 @@ impl Tenant {
             nat: None,
         }));
         let spec = NetworkSpec {
+            bridging: self.bridging.clone(),
             routers,
             uid: self.uid,
             vni: self.vni,
@@ -107,7 +110,7 @@ impl Tenant {
             balancers,
             blocks: self.subnet.blocks.clone(),
             subnets: vec![self.subnet.clone()],
-            remote_nics: remote_nics.into_iter().map(remote).collect(),
+            remote_nics: remote_nics.into_iter().filter(|_| self.bridging.is_none()).map(remote).collect(),
             groups: self.groups.clone(),
             nics: local_nics.into_iter().map(|(_, nic)| nic).collect(),
         };

@@ -78,6 +78,7 @@ fn a_server_that_joins_is_closed_except_for_the_api() {
         }
         let api = servers.map(|server| SocketAddr::new(address(server), 8443));
         hosts[0].set_policy(HostPolicy {
+            provider_networks: Vec::new(),
             host_uplink: true,
             servers: servers.map(address).into(),
             api: api.into(),

@@ -1,9 +1,9 @@
 //! The seed as an OpenStack config drive. cloudbase-init reads it on Windows, and Ignition and Afterburn in the OpenStack images of
 //! Fedora CoreOS and Flatcar.
 //!
-//! It has no network configuration, because these systems use DHCP on every interface.
+//! These systems use DHCP on every interface, so it has a network configuration only if some interface has no DHCP server.
 
-use super::{guest, json};
+use super::{guest, json, network};
 use crate::desired::Seed;
 use crate::desired::hostname::hostname;
 use crate::disk::{DiskError, scratch};
@@ -39,6 +39,9 @@ fn build(seed: &Seed) -> io::Result<Vec<u8>> {
         admin_pass: seed.admin_password.as_deref(),
     };
     fs::write(latest.join("meta_data.json"), json(&meta_data)?)?;
+    if let Some(data) = network::network_data(&seed.nics) {
+        fs::write(latest.join("network_data.json"), json(&data)?)?;
+    }
     if seed.ignition {
         fs::write(latest.join("user_data"), ignition_config(seed)?)?;
     } else if !seed.user_data.is_empty() {

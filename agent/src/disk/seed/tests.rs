@@ -1,5 +1,6 @@
 use super::*;
 use crate::desired::wire::{MAX_SSH_KEY_CHARACTERS, MAX_SSH_KEYS, MAX_USER_DATA_BYTES};
+use rempart_net::Mac;
 use serde_json::{Value, json};
 use std::io::Read;
 
@@ -84,7 +85,7 @@ fn largest_seed_fits_with_any_escaping() {
 
 #[test]
 fn network_config_matches_macs_and_address_families() {
-    let nic = |last, ipv6| SeedNic { mac: Mac([2, 0, 0, 0, 0, last]), ipv4: true, ipv6 };
+    let nic = |last, ipv6| SeedNic { mac: Mac([2, 0, 0, 0, 0, last]), ipv4: true, ipv6, fixed: None };
     let seed = Seed { nics: vec![nic(1, true), nic(2, false)], ..Seed::default() };
     let files = files(&mut image(&seed).unwrap());
     let (name, content) = files.last().unwrap();
@@ -209,4 +210,35 @@ fn read_config_drive(directory: &Path, name: &str) -> Vec<u8> {
     extract.args(["-indev", "seed.img", "-extract", &format!("/openstack/latest/{name}"), name]);
     crate::disk::scratch::run(extract.current_dir(directory)).unwrap();
     std::fs::read(directory.join(name)).unwrap()
+}
+
+#[test]
+fn static_addresses_are_in_both_formats() {
+    let fixed = crate::desired::StaticAddresses {
+        addresses: [("192.0.2.7", 24), ("192.0.2.8", 24), ("2001:db8::7", 64)]
+            .map(|(own, length)| (own.parse().unwrap(), length))
+            .into(),
+        gateways: vec!["192.0.2.1".parse().unwrap()],
+        resolvers: vec!["192.0.2.53".parse().unwrap()],
+    };
+    let nic = |last, fixed| SeedNic { mac: Mac([2, 0, 0, 0, 0, last]), ipv4: true, ipv6: false, fixed };
+    let nics = [nic(1, None), nic(2, Some(fixed))];
+    let expected = serde_json::json!({
+        "match": {"macaddress": "02:00:00:00:00:02"}, "addresses": ["192.0.2.7/24", "192.0.2.8/24", "2001:db8::7/64"], "accept-ra": false,
+        "routes": [{"to": "0.0.0.0/0", "via": "192.0.2.1", "metric": 200}], "nameservers": {"addresses": ["192.0.2.53"]},
+    });
+    assert_eq!(serde_json::json!(network::NetworkConfig::from_nics(&nics))["ethernets"]["nic1"], expected);
+
+    assert_eq!(network::network_data(&nics[..1]), None);
+    let data = network::network_data(&nics).unwrap();
+    let summary = |own: &serde_json::Value| {
+        format!("{} {} {} {}", own["link"], own["type"], own["netmask"], own["routes"][0]["gateway"])
+    };
+    let expected = [
+        r#""nic0" "ipv4_dhcp" null null"#,
+        r#""nic1" "ipv4" "255.255.255.0" "192.0.2.1""#,
+        r#""nic1" "ipv4" "255.255.255.0" null"#,
+        r#""nic1" "ipv6" "ffff:ffff:ffff:ffff::" null"#,
+    ];
+    assert_eq!(Vec::from_iter(data["networks"].as_array().unwrap().iter().map(summary)), expected);
 }

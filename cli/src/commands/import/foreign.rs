@@ -132,6 +132,10 @@ async fn check(context: &Context<'_>, instances: &[PlannedInstance]) -> Result<(
 }
 
 impl<'a> Context<'a> {
+    fn zone(&self) -> Result<&str> {
+        self.options.zone.as_deref().map_or_else(|| self.catalog.first_zone(), Ok)
+    }
+
     async fn fetch(
         session: &'a Session<'a>,
         source: &'a Source,

@@ -1,5 +1,7 @@
 //! The network options of a new instance.
 
+use std::net::IpAddr;
+
 use rempart_api::{Kind, Urn, workflow};
 
 use crate::plumbing::argument;
@@ -16,15 +18,18 @@ pub(crate) struct NetworkOptions {
     /// Allocate a public IPv4 address
     #[arg(long)]
     public_ip: bool,
+    /// Address of the NIC in its network; may be repeated (default: chosen by the server)
+    #[arg(long = "address", value_name = "ADDRESS")]
+    addresses: Vec<IpAddr>,
     /// Create the instance without a NIC
-    #[arg(long, conflicts_with_all = ["security_groups", "public_ip"])]
+    #[arg(long, conflicts_with_all = ["security_groups", "public_ip", "addresses"])]
     no_network: bool,
 }
 
 impl NetworkOptions {
     /// Returns whether any option requires a NIC.
     pub(crate) fn need_nic(&self) -> bool {
-        self.public_ip || !self.security_groups.is_empty()
+        self.public_ip || !self.security_groups.is_empty() || !self.addresses.is_empty()
     }
 
     /// Returns the options as a workflow on `instance` takes them.
@@ -38,6 +43,7 @@ impl NetworkOptions {
         options.name = session.settings.network.clone();
         options.security_groups = self.security_groups.iter().map(group_name).collect::<Result<_>>()?;
         options.public_ip = self.public_ip;
+        options.addresses = self.addresses.iter().map(IpAddr::to_string).collect();
         Ok(options)
     }
 }

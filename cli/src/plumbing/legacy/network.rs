@@ -14,11 +14,10 @@ pub(crate) async fn prepare_nic(
     session: &Session<'_>,
     instance: &Urn,
     zone: &str,
-    network: &str,
+    options: &NetworkOptions,
 ) -> Result<Value> {
-    let (mut runner, mut options) = (LegacyRunner::new(session, Mode::Run), NetworkOptions::default());
-    options.name = Some(network.to_owned());
-    let spec = runner.nic_spec(instance, zone, &options).await;
+    let mut runner = LegacyRunner::new(session, Mode::Run);
+    let spec = runner.nic_spec(instance, zone, options).await;
     runner.created.iter().for_each(|urn| session.screen.note(&format!("Created {}.", full_name(urn))));
     Ok(super::without_empty_fields(&json!({ "spec": spec? }))["spec"].take())
 }
@@ -69,7 +68,10 @@ pub(super) fn public_ip(instance: &Urn) -> (Urn, Value) {
 
 /// Returns whether the options ask for a NIC.
 pub(super) fn is_explicit(options: &NetworkOptions) -> bool {
-    options.name.is_some() || options.public_ip || !options.security_groups.is_empty()
+    options.name.is_some()
+        || options.public_ip
+        || !options.security_groups.is_empty()
+        || !options.addresses.is_empty()
 }
 
 /// Returns a network and its parts in creation order. The subnet takes a sixteenth of `cidr`, but at least a /29.
@@ -94,6 +96,10 @@ fn parts(network: &Urn, sku: &str, cidr: Option<&str>) -> [(Urn, Value); 4] {
 
 impl LegacyRunner<'_> {
     pub(super) async fn create_network(&mut self, network: &Urn, create: &CreateNetwork) -> Result<()> {
+        if create.provider_network.is_some() {
+            return Err(Failure::new(Exit::Refused, "this installation has no provider networks")
+                .next("Ask its operator to upgrade it"));
+        }
         let sku = find_sku(self.session, Kind::NetworkSku, create.sku.as_deref()).await?;
         for (urn, spec) in parts(network, &sku, create.cidr.as_deref()) {
             self.session.create(&urn, &json!({ "spec": spec })).await?;
@@ -157,7 +163,9 @@ impl LegacyRunner<'_> {
             self.ensure(&address, &body).await?;
             addresses.push(reference(&address));
         }
-        Ok(json!({ "subnetRef": reference(&subnet), "securityGroupRefs": groups, "publicIpRefs": addresses }))
+        Ok(
+            json!({ "subnetRef": reference(&subnet), "addresses": options.addresses, "securityGroupRefs": groups, "publicIpRefs": addresses }),
+        )
     }
 
     /// Returns a subnet that serves `zone`. Completes the default network, unless a user created it.

@@ -12,7 +12,7 @@ use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::sku::DEFAULT;
 use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::storage::{BANDWIDTH, ENCRYPTION, LIMITS, POOL};
-use rempart_api::{ErrorCode, Kind, Parts, Reference, StringMap, Urn};
+use rempart_api::{ErrorCode, Kind, Parts, Reference, StringMap, Urn, provider_network};
 
 use crate::core::command::PutCommand;
 use crate::core::conflicts::Operation;
@@ -102,6 +102,7 @@ impl Tx {
                 || [PROFILE, WATCHDOG, SMBIOS_UUID].contains(&key.as_str())
                     && is_instance_at(ClusterVersion::WITH_HARDWARE_PROFILES)
                 || *key == SMTP && has_smtp
+                || *key == provider_network::EXTENSION && self.state.can_be_bridged(urn.kind())
                 || *key == DELETION_PROTECTION && self.can_be_protected(urn.kind())
         };
         for key in put.extensions.keys().filter(|key| !operators && is_known(key)) {
@@ -147,7 +148,9 @@ impl Tx {
         if self.state.core.version >= ClusterVersion::WITH_VOLUME_LIMITS {
             check_our_extensions(put, old, has_defaults, &mut faults);
         }
-        put.spec.rules().check(&self.state, &mut faults);
+        if !self.check_bridged_network(put, old, &mut faults) {
+            put.spec.rules().check(&self.state, &mut faults);
+        }
         if let Some(old) = old {
             put.spec.check_change(&old.spec, &old.detail, &mut faults);
             self.check_fixed_links(put, old, &mut faults, &mut conflicts);

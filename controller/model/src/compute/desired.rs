@@ -1,16 +1,18 @@
 //! The desired state of an instance, as compiled for its host's agent.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use rempart_api::compute::InstanceSpec;
 use rempart_api::hardware::HardwareProfile;
+use rempart_api::network::IpVersion;
 use rempart_api::storage::BlobSpec;
 use uuid::Uuid;
 
+use crate::core::cidr_block::number_of;
 use crate::core::object::{DesiredPower, Detail, Hardware, HardwareNic, InstanceDetail, Mac, Object};
 use crate::core::planted::planted;
 use crate::core::state::State;
+use crate::network::provider_networks::desired::StaticAddresses;
 use crate::storage::volumes::desired::ResourceOrigin;
 
 /// An instance as its host should have it. [`std::fmt::Debug`] does not show its user data.
@@ -73,8 +75,10 @@ pub struct DesiredNic {
     pub network: Uuid,
     /// MTU advertised to the guest.
     pub mtu: u32,
-    /// Whether it has an IPv4 address, and an IPv6 address.
+    /// Whether the guest should have an IPv4 address, and an IPv6 address.
     pub versions: (bool, bool),
+    /// The configuration of the guest's interface, if it has no DHCP server.
+    pub fixed: Option<StaticAddresses>,
 }
 
 impl std::fmt::Debug for DesiredInstance {
@@ -145,10 +149,21 @@ impl State {
         let nic = |nic: &HardwareNic| {
             let object = self.by_uid(nic.nic)?;
             let Detail::Nic(detail) = &object.detail else { return None };
-            let network = self.get(&detail.subnet.parent()?)?.uid;
-            let versions =
-                (detail.addresses.iter().any(IpAddr::is_ipv4), detail.addresses.iter().any(IpAddr::is_ipv6));
-            Some(DesiredNic { uid: object.uid, mac: detail.mac, slot: nic.slot, network, mtu, versions })
+            let (network, provider) = (self.get(&detail.subnet.parent()?)?, self.provider_of(detail));
+            // A NIC without addresses gets them from the site, in all IP versions of its network.
+            let has = |version: IpVersion| match detail.addresses.as_slice() {
+                [] => network.blocks().iter().any(|block| block.version == version),
+                addresses => addresses.iter().any(|address| number_of(*address).0 == version),
+            };
+            Some(DesiredNic {
+                uid: object.uid,
+                mac: detail.mac,
+                slot: nic.slot,
+                network: network.uid,
+                mtu: provider.map_or(mtu, |provider| provider.mtu()),
+                versions: (has(IpVersion::V4), has(IpVersion::V6)),
+                fixed: provider.and_then(|provider| provider.static_addresses(detail)),
+            })
         };
         hardware.nics.iter().filter_map(nic).collect()
     }

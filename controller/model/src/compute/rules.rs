@@ -94,6 +94,7 @@ impl SpecRules for InstanceSpec {
 
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
         tx.check_nics(&object)?;
+        tx.check_provider_hosts(&object)?;
         tx.check_routed_addresses(&object)?;
         tx.check_serials(&object)?;
         tx.admit_smbios_uuid(&mut object)?;

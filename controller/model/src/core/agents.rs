@@ -40,10 +40,12 @@ pub enum AgentFeature {
     Watchdogs,
     /// An SMBIOS UUID that differs from the uid of the instance.
     SmbiosUuids,
+    /// Networks that are bridged to a provider network.
+    ProviderNetworks,
 }
 
 impl AgentFeature {
-    const ALL: [AgentFeature; 14] = [
+    const ALL: [AgentFeature; 15] = [
         Self::CustomRoutes,
         Self::LoadBalancers,
         Self::ModelEndpoints,
@@ -58,6 +60,7 @@ impl AgentFeature {
         Self::HardwareProfiles,
         Self::Watchdogs,
         Self::SmbiosUuids,
+        Self::ProviderNetworks,
     ];
 
     /// Returns the first release whose agents have the feature.
@@ -76,7 +79,8 @@ impl AgentFeature {
             | Self::CdDrives
             | Self::HardwareProfiles
             | Self::Watchdogs
-            | Self::SmbiosUuids => Release::new(0, 5),
+            | Self::SmbiosUuids
+            | Self::ProviderNetworks => Release::new(0, 5),
         }
     }
 
@@ -101,6 +105,7 @@ impl AgentFeature {
             Self::HardwareProfiles => message!("agent.feature-hardware-profiles", "hardware profiles"),
             Self::Watchdogs => message!("agent.feature-watchdogs", "watchdogs"),
             Self::SmbiosUuids => message!("agent.feature-smbios-uuids", "imported SMBIOS UUIDs"),
+            Self::ProviderNetworks => message!("agent.feature-provider-networks", "provider networks"),
         }
     }
 
@@ -115,7 +120,8 @@ impl AgentFeature {
             | Self::CdDrives
             | Self::HardwareProfiles
             | Self::Watchdogs
-            | Self::SmbiosUuids => true,
+            | Self::SmbiosUuids
+            | Self::ProviderNetworks => true,
             // The policy is on in every new installation, and a guest works without it.
             Self::NetworkPolicy
             | Self::NetworkSurvey

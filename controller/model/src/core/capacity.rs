@@ -8,6 +8,7 @@ mod gpus;
 pub(crate) mod requirements;
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rempart_api::fleet::{HostPool, Overcommit};
@@ -15,6 +16,7 @@ use rempart_api::gpu::{HostGpu, InstanceGpus};
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
+use super::command::network::ProviderLinkReport;
 use super::object::{Detail, Object};
 use super::planted::planted;
 use super::spec::Spec;
@@ -138,6 +140,8 @@ pub(crate) struct HostOffer<'a> {
     pub(crate) disk_nearly_full: bool,
     /// The network connectivity that the host gives its guests.
     pub(crate) connectivity: Connectivity,
+    /// The state of its links to provider networks, whose repair may let a waiting instance fit.
+    pub(crate) provider_links: &'a BTreeMap<String, ProviderLinkReport>,
     /// The storage pools configured on the host.
     pub(crate) pools: &'a [HostPool],
     /// Percentage of the storage pools' space that may be allocated.
@@ -174,6 +178,7 @@ impl HostOffer<'_> {
             disk_mib: spec.overcommit.map(|overcommit| part(report.disk_mib, overcommit.disk_percent)),
             disk_nearly_full: report.disk.is_some_and(|disk| disk.is_nearly_full()),
             connectivity: Connectivity::of_host(detail),
+            provider_links: &detail.uplink.provider_links,
             pools: &report.pools,
             disk_percent,
             gpus: &report.gpus,
@@ -362,7 +367,7 @@ pub(crate) fn frees_capacity(old: Option<&Object>, new: Option<&Object>) -> bool
         Spec::BlockStorage(_) => new.pool().is_some(),
         // Its pooled volumes are free to move to another host again.
         Spec::Migration(_) => new.status.state != rempart_api::Phase::Creating,
-        Spec::InstanceSku(_) => differs(new),
+        Spec::InstanceSku(_) | Spec::ProviderNetwork(_) => differs(new),
         // Its network may no longer need a feature that the agents lack.
         Spec::RouteTable(_) | Spec::Subnet(_) => old.is_some() && differs(new),
         Spec::Instance(_) => new.placement().is_none() && !new.is_deleting() && differs(new),

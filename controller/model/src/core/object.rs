@@ -338,6 +338,9 @@ pub struct NicDetail {
     /// The results of load balancers' health checks, as its host last reported them. Empty before cluster version 5.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
     pub health: HealthResults,
+    /// The name of the provider network that its network is bridged to.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub provider_network: Option<String>,
 }
 
 impl NicDetail {
@@ -365,13 +368,21 @@ impl Serialize for Mac {
     }
 }
 
+impl std::str::FromStr for Mac {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Mac, String> {
+        let number = u64::from_str_radix(&text.replace(':', ""), 16).map(Mac);
+        number
+            .ok()
+            .filter(|mac| mac.to_string() == text)
+            .ok_or_else(|| format!("{text:?} is not a MAC address such as 02:00:5e:00:53:01"))
+    }
+}
+
 impl<'de> Deserialize<'de> for Mac {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Mac, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        let number = u64::from_str_radix(&text.replace(':', ""), 16).map(Mac);
-        number.ok().filter(|mac| mac.to_string() == text).ok_or_else(|| {
-            serde::de::Error::custom(format!("{text:?} is not a MAC address such as 02:00:5e:00:53:01"))
-        })
+        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
     }
 }
 

@@ -9,6 +9,7 @@ mod index;
 mod lookups;
 mod multi_index;
 pub(crate) mod permissions;
+pub(crate) mod provider_networks;
 pub(crate) mod queries;
 pub(crate) mod restore;
 pub(crate) mod usage;

@@ -233,6 +233,8 @@ impl ClusterVersion {
     pub const WITH_HARDWARE_PROFILES: ClusterVersion = ClusterVersion(6);
     /// The first version in which a volume can have a TPM.
     pub const WITH_TPMS: ClusterVersion = ClusterVersion(6);
+    /// The first version with provider networks, and the hosts' reports on their links to them.
+    pub const WITH_PROVIDER_NETWORKS: ClusterVersion = ClusterVersion(6);
 
     /// Returns the next version.
     #[must_use]

@@ -49,6 +49,8 @@ pub struct PlacementDemand {
     apart_from: Vec<String>,
     /// The instance's public addresses that the host must have in a routed block.
     routed: Vec<IpAddr>,
+    /// The provider networks that the host must be connected to.
+    provider_networks: BTreeSet<String>,
     /// Preferred network connectivity of the host.
     connectivity: Connectivity,
     /// The features that it wants of the host's agent.
@@ -96,6 +98,7 @@ fn demand_of_any_architecture(
         volume_hosts: reach,
         apart_from: apart_from.unwrap_or_default(),
         routed: state.all_public_addresses(instance).filter(|address| state.is_routed(*address)).collect(),
+        provider_networks: state.provider_networks_of(instance),
         connectivity: Connectivity::required(state, instance),
         features: state.wanted_features(instance),
     };
@@ -145,6 +148,7 @@ pub(crate) fn takes_migration(
             .map(|group| state.hosts_of_group(&group, subject))
             .unwrap_or_default(),
         routed: state.pinning_addresses(subject),
+        provider_networks: state.provider_networks_of(subject),
         connectivity: Connectivity::Isolated,
         features: state.wanted_features(subject),
     };
@@ -315,6 +319,10 @@ fn check(
     refuse(
         PlacementRule::PublicAddress,
         demand.routed.iter().any(|address| !state.is_routed_to(name, *address)),
+    )?;
+    refuse(
+        PlacementRule::ProviderNetwork,
+        demand.provider_networks.iter().any(|network| !state.has_provider_network(name, network)),
     )?;
     refuse(PlacementRule::AntiAffinity, demand.apart_from.iter().any(|other| other == name))?;
     if planted("room-unchecked") {

@@ -2,18 +2,23 @@
 
 use std::collections::BTreeMap;
 
+use rempart_api::Urn;
 use rempart_api::tenancy::{TenantSpec, WorkspaceQuotaSpec};
 
 use crate::core::object::Object;
-use crate::core::refusal::{Faults as _, FieldError};
-use crate::core::spec::{SpecRules, StatusFields, check_text, max_subject_length, without};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
+use crate::core::spec::{
+    Admission, Admitted, SpecRules, StatusFields, check_text, max_subject_length, without,
+};
 use crate::core::state::State;
+use crate::core::state::provider_networks::granted_tenants;
+use crate::core::tx::{ObjectChange, Tx};
 
 /// Maximum length of a tenant's subject allowlist.
 const MAX_SUBJECTS: usize = 1024;
 
 impl SpecRules for TenantSpec {
-    without!(secrets, zone, admit, usage, explain, dependents);
+    without!(secrets, zone, usage, explain);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         if self.owners.is_empty() || self.owners.len() > 256 {
@@ -39,8 +44,26 @@ impl SpecRules for TenantSpec {
         }
     }
 
+    fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {
+        // Grants name their tenants, so a new tenant would inherit those of a deleted one.
+        if let Some(offer) = tx.state.provider_offers(object.urn.name()).next().filter(|_| put.old.is_none())
+        {
+            return Err(Refusal::conflict(message!(
+                "tenant.earlier-grant",
+                "provider network {} still has a grant for an earlier tenant of this name; remove that grant first",
+                offer.name
+            )));
+        }
+        Ok(put.activate(tx, object))
+    }
+
     fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
         add_usage(state, object.urn.name(), "", fields);
+        fields.set_list("providerNetworks", state.provider_offers(object.urn.name()));
+    }
+
+    fn dependents(_state: &State, change: &ObjectChange) -> Vec<Urn> {
+        change.versions_of_spec().flat_map(granted_tenants).collect()
     }
 }
 

@@ -112,6 +112,7 @@ impl State {
 impl Tx {
     /// Completes the PUT of an endpoint. It becomes active when its service reports that it is ready.
     fn admit_endpoint(&mut self, mut object: Object, old: Option<&ModelEndpointSpec>) -> Admitted {
+        self.check_not_bridged(&object)?;
         let old_revision = self.state.get(&object.urn).map(|old| revision(&self.state, old));
         let is_new_guest = old_revision != Some(revision(&self.state, &object));
         self.state.keep_private_key(&mut object, old, is_new_guest)?;

@@ -16,7 +16,7 @@ use crate::core::version::ClusterVersion;
 /// The addresses and identifiers encountered so far.
 #[derive(Default)]
 pub(super) struct SeenAddresses<'a> {
-    addresses: BTreeMap<(&'a Urn, IpAddr), &'a Urn>,
+    addresses: BTreeMap<(Urn, IpAddr), &'a Urn>,
     macs: BTreeMap<(Option<Urn>, String), &'a Urn>,
     vnis: BTreeMap<u32, &'a Urn>,
     public: BTreeMap<IpAddr, &'a Urn>,
@@ -86,16 +86,23 @@ impl State {
                     let block = block.unwrap_or_else(|| panic!("{urn}: {address} is outside its subnet"));
                     let number = number_of(*address).1;
                     assert!(number != block.first && number != block.last(), "{urn}: {address} is reserved");
-                    let other = seen.addresses.insert((&nic.subnet, *address), urn);
+                    let other = seen.addresses.insert((nic.scopes().addresses, *address), urn);
                     assert_eq!(other, None, "{urn}: {address} has two owners");
                 }
+                let provider = nic.subnet.parent().and_then(|network| self.bridged_to(&network));
+                assert_eq!(
+                    provider.map(|own| own.name),
+                    nic.provider_network.as_deref(),
+                    "{urn}: its provider network or grant is gone"
+                );
                 let mac = nic.mac.to_string();
                 assert!(
                     nic.mac_requested || mac.starts_with("02:"),
                     "{urn}: {mac} is not locally administered"
                 );
                 // Every MAC address is unique in its network, and a generated one in the cluster.
-                for scope in std::iter::once(nic.subnet.parent()).chain((!nic.mac_requested).then_some(None))
+                for scope in
+                    std::iter::once(Some(nic.scopes().macs)).chain((!nic.mac_requested).then_some(None))
                 {
                     assert_eq!(
                         seen.macs.insert((scope, mac.clone()), urn),

@@ -1,12 +1,14 @@
 //! Allocates the addresses of NICs and public IPs. Claims are derived from the objects written here (`State::insert`).
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::net::IpAddr;
 
 use rempart_api::network::{IpVersion, NicSpec, PublicIpSpec};
 use rempart_api::{ErrorCode, Kind, Urn};
 
 use super::nics::requested_addresses;
+use super::provider_networks::addresses::ProviderAllocator;
 use super::routes::target_of;
 use crate::core::cidr_block::{CidrBlock, address_of, number_of, parse_address, pool_blocks};
 use crate::core::message::Message;
@@ -15,7 +17,7 @@ use crate::core::object::{Detail, Mac, NicDetail, Object, PublicIpDetail};
 use crate::core::planted::planted;
 use crate::core::refusal::{Faults as _, Refusal};
 use crate::core::spec::{IMMUTABLE_WHILE_ATTACHED, ReferenceTarget, Spec};
-use crate::core::state::claims::ClaimSpace;
+use crate::core::state::claims::{AddressScopes, ClaimSpace};
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 
@@ -43,10 +45,18 @@ impl Tx {
         })?;
         let health = before.as_ref().map(|nic| nic.health.clone()).unwrap_or_default();
         let blocks = subnet.blocks();
+        let provider = subnet.urn.parent().and_then(|network| self.state.bridged_to(&network));
+        let allocator = provider.map(|provider| ProviderAllocator::new(&self.state, provider));
+        let scopes = AddressScopes::of(&subnet.urn, provider.map(|provider| provider.name));
+        // An address may derive from the MAC address, but a refusal of the addresses takes precedence.
+        let mac = self.assign_mac(object, before.as_ref(), &scopes.macs, allocator.as_ref());
         let mut requested = requested_addresses(new);
         if requested.is_empty() {
-            // Default: one address for each IP version of the subnet.
-            requested = blocks.iter().map(|block| address_of(block.version, 0)).collect();
+            // Default: one address for each IP version of the subnet, as far as a provider network allocates any.
+            let versions =
+                allocator.as_ref().map(|own| own.default_versions(&blocks, before.as_ref())).transpose()?;
+            let versions = versions.unwrap_or_else(|| blocks.iter().map(|block| block.version).collect());
+            requested = versions.into_iter().map(|version| address_of(version, 0)).collect();
         }
         let explicit: BTreeSet<IpAddr> =
             requested.iter().filter(|requested| !requested.is_unspecified()).copied().collect();
@@ -60,18 +70,29 @@ impl Tx {
                 let why = message!("address.family-missing", "{} has no {version} CIDR block", subnet.urn);
                 return Err(Refusal::invalid_at(pointer, why));
             };
-            let space = ClaimSpace::Subnet(subnet.urn.clone(), version);
+            let space = ClaimSpace::Subnet(scopes.addresses.clone(), version);
             if requested.is_unspecified() {
                 let reusable = spare.iter().position(|spare| number_of(*spare).0 == version);
-                let address = match reusable {
-                    Some(at) => spare.remove(at),
-                    None => self.free_address(&space, *block, &explicit, &assigned).ok_or_else(|| {
-                        exhausted(
-                            &format!("{} ({block})", subnet.urn).into(),
-                            &block.count_without(RESERVED),
-                            &version.to_string(),
-                        )
-                    })?,
+                let address = match (reusable, &allocator) {
+                    (Some(at), _) => spare.remove(at),
+                    (None, Some(allocator)) => {
+                        let is_taken = |address| explicit.contains(&address) || assigned.contains(&address);
+                        allocator.allocate(
+                            &space,
+                            *block,
+                            mac.as_ref().ok().map(|(mac, _)| *mac),
+                            is_taken,
+                        )?
+                    }
+                    (None, None) => {
+                        self.free_address(&space, *block, &explicit, &assigned).ok_or_else(|| {
+                            exhausted(
+                                &format!("{} ({block})", subnet.urn).into(),
+                                &block.count_without(RESERVED),
+                                &version.to_string(),
+                            )
+                        })?
+                    }
                 };
                 assigned.push(address);
                 continue;
@@ -84,26 +105,21 @@ impl Tx {
                 );
                 return Err(Refusal::invalid_at(pointer, why));
             }
-            match self.state.claims.holder(&space, number, number) {
-                Some(holder) if *holder != object.urn => {
-                    return Err(Refusal::conflict_at(
-                        pointer,
-                        message!("address.in-use-by", "{requested} is in use by {holder}"),
-                    )
-                    .with_code(ErrorCode::AddressInUse, []));
-                }
-                _ => assigned.push(*requested),
+            let holder = self.state.claims.holder(&space, number, number);
+            if holder != Some(&object.urn) {
+                // The grant comes first, so that a tenant cannot probe the addresses of others.
+                allocator.iter().try_for_each(|allocator| allocator.check_address(*requested, &pointer))?;
+                holder.map_or(Ok(()), |holder| {
+                    Err(in_use(pointer, requested, holder, object, provider.is_some()))
+                })?;
             }
+            assigned.push(*requested);
         }
-        let network = subnet.urn.parent().unwrap_or_else(|| subnet.urn.clone());
-        let (mac, mac_requested) = match (&before, super::nics::requested_mac(object)) {
-            (Some(nic), _) => (nic.mac, nic.mac_requested),
-            (None, Some(mac)) => (self.check_mac_is_free(mac, &network)?, true),
-            (None, None) => (self.free_mac(object.uid.as_u128(), &network)?, false),
-        };
-        let subnet = subnet.urn.clone();
-        let detail = NicDetail { subnet, addresses: assigned, mac, mac_requested, health };
-        if let Some(before) = &before {
+        let ((mac, mac_requested), subnet) = (mac?, subnet.urn.clone());
+        let provider_network = provider.map(|provider| provider.name.to_owned());
+        let detail = NicDetail { subnet, addresses: assigned, mac, mac_requested, health, provider_network };
+        // On a provider network, the NIC follows the guest's configuration, and not the other way round.
+        if let Some(before) = before.as_ref().filter(|_| provider.is_none()) {
             self.check_leases(object, before, &detail)?;
         }
         object.detail = Detail::Nic(Box::new(detail));
@@ -154,25 +170,37 @@ impl Tx {
         spares_router.then(|| lowest_from(lowest + 1)).flatten().or_else(|| lowest_from(lowest))
     }
 
+    /// Returns the MAC address of a NIC, and whether its tenant chose it. It is unique in `network`, which may be a provider network.
+    fn assign_mac(
+        &self,
+        nic: &Object,
+        before: Option<&NicDetail>,
+        network: &Urn,
+        allocator: Option<&ProviderAllocator<'_>>,
+    ) -> Result<(Mac, bool), Refusal> {
+        match (before, super::nics::requested_mac(nic)) {
+            (Some(before), _) => Ok((before.mac, before.mac_requested)),
+            (None, None) => Ok((self.free_mac(nic.uid.as_u128(), network)?, false)),
+            (None, Some(mac)) => {
+                allocator.iter().try_for_each(|allocator| allocator.check_mac(mac))?;
+                match self.mac_holder(mac.0.into(), network) {
+                    Some(holder) => {
+                        Err(in_use("/extensions".to_owned(), &mac, holder, nic, allocator.is_some()))
+                    }
+                    None => Ok((mac, true)),
+                }
+            }
+        }
+    }
+
     /// Returns the NIC in `network` that has this MAC address.
     fn mac_holder(&self, mac: u128, network: &Urn) -> Option<&Urn> {
         let is_in_network = |nic: &&Urn| {
             let detail = self.state.get(nic).map(|nic| &nic.detail);
-            matches!(detail, Some(Detail::Nic(nic)) if nic.subnet.parent().as_ref() == Some(network))
+            matches!(detail, Some(Detail::Nic(nic)) if nic.scopes().macs == *network)
         };
         let generated = self.state.claims.holder(&ClaimSpace::Mac, mac, mac).filter(is_in_network);
         generated.or_else(|| self.state.claims.holder(&ClaimSpace::RequestedMac(network.clone()), mac, mac))
-    }
-
-    fn check_mac_is_free(&self, mac: Mac, network: &Urn) -> Result<Mac, Refusal> {
-        match self.mac_holder(mac.0.into(), network) {
-            Some(holder) => Err(Refusal::conflict_at(
-                "/extensions",
-                message!("address.in-use-by", "{mac} is in use by {holder}"),
-            )
-            .with_code(ErrorCode::AddressInUse, [])),
-            None => Ok(mac),
-        }
     }
 
     fn free_mac(&self, random: u128, network: &Urn) -> Result<Mac, Refusal> {
@@ -349,6 +377,17 @@ impl Tx {
         }
         faults.into_result()
     }
+}
+
+/// Refuses an address of `nic` that another NIC has. On a provider network, that one is named only within its own workspace.
+fn in_use(pointer: String, address: &impl Display, holder: &Urn, nic: &Object, is_shared: bool) -> Refusal {
+    let address = address.to_string();
+    let why = if is_shared && !holder.is_beside(&nic.urn) {
+        message!("address.in-use", "{address} is in use")
+    } else {
+        message!("address.in-use-by", "{address} is in use by {holder}")
+    };
+    Refusal::conflict_at(pointer, why).with_code(ErrorCode::AddressInUse, [])
 }
 
 fn exhausted(pool: &Message, size: &str, family: &str) -> Refusal {

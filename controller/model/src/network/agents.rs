@@ -21,6 +21,7 @@ pub(crate) enum FeatureUse<'a> {
     BalancerRoutes { balancer: &'a Urn, port: u32 },
     ClosedServers,
     BlockedSmtp,
+    ProviderNetwork,
 }
 
 impl FeatureUse<'_> {
@@ -30,6 +31,7 @@ impl FeatureUse<'_> {
             Self::Balancer(_) => AgentFeature::LoadBalancers,
             Self::BalancerRoutes { .. } => AgentFeature::BalancerRoutes,
             Self::ClosedServers | Self::BlockedSmtp => AgentFeature::NetworkPolicy,
+            Self::ProviderNetwork => AgentFeature::ProviderNetworks,
         }
     }
 }
@@ -53,6 +55,7 @@ impl State {
         }
         uses.extend(self.network_policy().close_servers.then_some(FeatureUse::ClosedServers));
         uses.extend(self.blocks_smtp(network.tenant()).then_some(FeatureUse::BlockedSmtp));
+        uses.extend(self.bridged_to(network).map(|_| FeatureUse::ProviderNetwork));
         uses
     }
 

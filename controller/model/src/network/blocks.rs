@@ -166,6 +166,7 @@ impl Tx {
         old: Option<&Spec>,
     ) -> Result<(), Refusal> {
         let network = self.parent_network(object)?;
+        self.check_bridged_subnet(&network, new)?;
         let table = self.state.resolve(&new.route_table_ref, Kind::RouteTable, &object.urn);
         if let Ok(table) = table
             && table.parent().as_ref() != Some(&network.urn)
@@ -199,7 +200,9 @@ impl Tx {
             let candidates: Vec<CidrBlock> =
                 network_blocks.iter().filter(|block| block.version == version).copied().collect();
             let space = ClaimSpace::Network(network.urn.clone(), version);
-            let larger = || candidates.iter().filter(|block| block.length < requested.length);
+            // The subnet of a bridged network is the whole of it.
+            let is_bridged = network.provider_network().is_some();
+            let larger = || candidates.iter().filter(|block| block.length < requested.length || is_bridged);
             let block = if requested.is_automatic() {
                 if larger().next().is_none() {
                     return Err(invalid(message!(

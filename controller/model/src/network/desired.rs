@@ -17,6 +17,7 @@ use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
 use super::balancers::desired::DesiredBalancer;
+use super::provider_networks::desired::DesiredBridging;
 use super::routes::routers::Routers;
 use super::routes::target_of;
 use crate::core::cidr_block::CidrBlock;
@@ -25,7 +26,7 @@ use crate::core::spec::{ReferenceTarget, Spec};
 use crate::core::state::State;
 use crate::core::state::claims::effective_cidrs;
 pub use groups::{DesiredGroup, DesiredRule, Peers};
-pub(crate) use guest_routes::GuestRoutes;
+pub(crate) use guest_routes::{GuestNic, GuestRoutes};
 pub use routers::{DesiredNat, DesiredRouter};
 
 /// The desired state of a network on one host. Blocks are in CIDR notation.
@@ -53,6 +54,8 @@ pub struct DesiredNetwork {
     pub balancers: Vec<DesiredBalancer>,
     /// The network's NAT gateways, and the NICs that its routes lead to.
     pub routers: Vec<DesiredRouter>,
+    /// The connection to the provider network, if the network is bridged.
+    pub bridging: Option<DesiredBridging>,
 }
 
 /// The desired state of a subnet.
@@ -146,7 +149,8 @@ impl State {
             .flat_map(|member| &member.groups)
             .chain(local_gateways().flat_map(|gateway| &gateway.groups));
         let enforced = local_groups.chain(balancers.iter().flat_map(|balancer| &balancer.groups)).collect();
-        Some(DesiredNetwork {
+        let mut desired = DesiredNetwork {
+            bridging: None,
             uid: object.uid,
             vni,
             mtu,
@@ -165,7 +169,15 @@ impl State {
                 .map(|balancer| self.desired_balancer(balancer, &members, host))
                 .collect(),
             nics: local_members.iter().map(|member| self.local_nic(member, object, host)).collect(),
-        })
+        };
+        if let Some(provider) = self.bridged_to(network) {
+            // The site carries and routes the traffic.
+            desired.remote_nics.clear();
+            desired.subnets.iter_mut().for_each(|subnet| subnet.routes.clear());
+            (desired.mtu, desired.blocks_smtp) = (provider.mtu(), false);
+            desired.bridging = Some(self.desired_bridging(provider, host));
+        }
+        Some(desired)
     }
 
     /// Returns the networks in which `host` has guests or services, with their uids.
@@ -330,7 +342,7 @@ impl State {
     /// the guest's own host forwards its DNS queries.
     pub(crate) fn has_external_route(&self, nic: &Object) -> bool {
         let subnet = match &nic.detail {
-            Detail::Nic(detail) => self.get(&detail.subnet),
+            Detail::Nic(detail) if detail.provider_network.is_none() => self.get(&detail.subnet),
             _ => None,
         };
         self.public_addresses(nic).next().is_some()

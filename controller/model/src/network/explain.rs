@@ -38,6 +38,9 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
             message!("status.on-host", "On host {host}."),
         );
     }
+    if let Some(explanation) = state.explain_provider_networks(object, host) {
+        return Some(explanation);
+    }
     if let Some(address) =
         state.all_public_addresses(object).find(|address| !state.serves_address(host, *address))
     {

@@ -68,6 +68,7 @@ impl SpecRules for NicSpec {
         tx.check_nic_of_balancer(&object)?;
         tx.check_nic_of_gateway(&object)?;
         tx.admit_nic(&mut object, self)?;
+        tx.check_bridged_nic(&object, self)?;
         Ok(put.activate(tx, object))
     }
 

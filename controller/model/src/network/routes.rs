@@ -115,6 +115,7 @@ impl SpecRules for RouteTableSpec {
 
     fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {
         tx.check_routes(&object)?;
+        tx.check_bridged_routes(&object)?;
         tx.check_route_count(&object)?;
         Ok(put.activate(tx, object))
     }

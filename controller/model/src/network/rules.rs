@@ -4,7 +4,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use rempart_api::network::{Cidr, InternetGatewaySpec, IpVersion, NetworkSpec, SubnetSpec};
-use rempart_api::{Kind, Reference};
+use rempart_api::{Kind, Reference, Urn};
 
 use crate::core::cidr_block::{CidrBlock, VERSIONS, block_of, text_of};
 use crate::core::object::{Detail, Object};
@@ -12,7 +12,7 @@ use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{Admission, Admitted, IMMUTABLE, SpecRules, StatusFields, check_zone, without};
 use crate::core::state::State;
 use crate::core::state::claims::effective_cidrs;
-use crate::core::tx::Tx;
+use crate::core::tx::{ObjectChange, Tx};
 
 const fn v4(octets: [u8; 4], length: u32) -> CidrBlock {
     let [a, b, c, d] = octets;
@@ -25,12 +25,13 @@ pub(crate) const PRIVATE: [CidrBlock; 3] =
 /// RFC 4193.
 pub(crate) const UNIQUE_LOCAL: CidrBlock =
     CidrBlock::new(IpVersion::V6, Ipv6Addr::new(0xfc00, 0, 0, 0, 0, 0, 0, 0).to_bits(), 7);
-/// Shared (RFC 6598) and link-local ranges, where metadata services live. Hosts drop guests' packets to them, as to private ranges.
-pub(crate) const NOT_ROUTED: [CidrBlock; 3] = [
-    v4([100, 64, 0, 0], 10),
+/// RFC 3927 and RFC 4291.
+pub(super) const LINK_LOCAL: [CidrBlock; 2] = [
     v4([169, 254, 0, 0], 16),
     CidrBlock::new(IpVersion::V6, Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0).to_bits(), 10),
 ];
+/// Shared (RFC 6598) and link-local ranges, where metadata services live. Hosts drop guests' packets to them, as to private ranges.
+pub(crate) const NOT_ROUTED: [CidrBlock; 3] = [v4([100, 64, 0, 0], 10), LINK_LOCAL[0], LINK_LOCAL[1]];
 /// Allowed prefix lengths of an automatic IPv6 block, within the network's own /48.
 const AUTOMATIC_V6: std::ops::RangeInclusive<u32> = 48..=126;
 /// Allowed prefix lengths of an automatic IPv4 block.
@@ -49,7 +50,7 @@ pub(crate) fn pointer_of(cidr: &str, version: IpVersion) -> String {
 }
 
 impl SpecRules for NetworkSpec {
-    without!(secrets, zone, usage, status, explain, dependents);
+    without!(secrets, zone, usage, explain);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let additional = self.additional_cidrs.as_deref().unwrap_or_default();
@@ -87,8 +88,21 @@ impl SpecRules for NetworkSpec {
     }
 
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        tx.keep_provider_network(&mut object);
         tx.admit_network(&mut object, self, put.old_spec)?;
         Ok(put.activate(tx, object))
+    }
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        let offer = |name| state.provider_spec(name)?.offer(name, object.urn.tenant());
+        fields.set_some("providerNetwork", object.provider_network().and_then(offer));
+    }
+
+    fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {
+        if change.urn.kind() != Kind::ProviderNetwork {
+            return Vec::new();
+        }
+        state.networks_bridged_to(change.urn.name()).cloned().collect()
     }
 
     fn own_status(&self, object: &Object, fields: &mut StatusFields) {

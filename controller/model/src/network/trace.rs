@@ -5,6 +5,7 @@
 
 pub(crate) mod admission;
 mod balancer;
+mod bridged;
 mod external;
 mod filter;
 mod internet;
@@ -17,7 +18,7 @@ use rempart_api::network::Direction;
 use rempart_api::trace::{Connection, Trace, TraceStep};
 use rempart_api::{Kind, Urn};
 
-use super::desired::{GuestRoutes, PlacedNic};
+use super::desired::{GuestNic, GuestRoutes, PlacedNic};
 use super::policy::is_public;
 use super::routes::routers::Routers;
 use crate::core::agents::AgentFeature;
@@ -104,6 +105,7 @@ fn trace_inbound(state: &State, instance: &Object, connection: &Connection, sour
         let public = address(resource).filter(|public| public.is_ipv4() == source.is_ipv4())?;
         Some(Tracer::follow(state, connection, |path| path.enter(resource, public, source)))
     });
+    let traces = traces.chain(bridged::trace_inbound(state, instance, connection, source));
     let direct = traces.min_by_key(|trace| (!trace.passes, !trace.is_unknown()));
     let prefers_route = direct.is_none() || !(source.is_unspecified() || is_public(source));
     prefers_route
@@ -181,14 +183,19 @@ impl<'a> Tracer<'a> {
     /// Sends to the address of `peer` in a network that both share, or else to its public address.
     fn send_to_instance(&mut self, instance: &Object, peer: &Object) -> TraceResult {
         let (own, peer_routes) = (GuestRoutes::of(self.state, instance), GuestRoutes::of(self.state, peer));
+        let link = |nic: &GuestNic<'_>| nic.detail.scopes().macs;
         let shared =
-            peer_routes.nics().iter().filter(|nic| own.nics().iter().any(|own| own.network == nic.network));
+            peer_routes.nics().iter().filter(|nic| own.nics().iter().any(|own| link(own) == link(nic)));
         let private = shared
+            .clone()
             .flat_map(|nic| nic.detail.dhcp_addresses().map(move |address| (address, Some(&nic.network))));
         let public = peer_routes.nics().iter().flat_map(|nic| self.state.public_addresses(nic.nic));
         let addresses: Vec<_> = private.chain(public.map(|address| (address, None))).collect();
         let usable = addresses.iter().find(|(address, _)| own.default_for(*address).is_some());
         let Some((to, network)) = usable.or(addresses.first()).copied() else {
+            if let Some(nic) = shared.clone().next() {
+                return Err(bridged::unknown_address(peer, nic));
+            }
             let (name, peer_name) = (instance.urn.name(), peer.urn.name());
             let why = message!(
                 "trace.no-shared-network",
@@ -224,6 +231,9 @@ impl<'a> Tracer<'a> {
             return Ok(());
         }
         let Some((nic, source)) = routes.to(to).and_then(|nic| Some((nic, nic.source_for(to)?))) else {
+            if let Some(nic) = routes.nics().iter().find(|nic| nic.source_for(to).is_some()) {
+                return Err(bridged::no_gateway(nic, to));
+            }
             let why = message!(
                 "trace.family-missing",
                 "the instance has no {} address from which to reach {to}",
@@ -252,6 +262,9 @@ impl<'a> Tracer<'a> {
                 message!("trace.no-host", "{name} has not been placed on a host yet"),
             ));
         };
+        if let Some(provider) = nic.provider {
+            return self.send_bridged(provider, (own, nic), &members, [source, to]);
+        }
         self.pass(Some(&own.nic.urn), message!("trace.source-address", "{name} sends from {source} to {to}"));
         self.filter(own, &members, Direction::Egress, to)?;
 
@@ -314,7 +327,9 @@ impl<'a> Tracer<'a> {
         self.filter(member, members, Direction::Ingress, source)?;
         let (instance, nic) = (member.instance, &member.nic.urn);
         let (name, routes) = (instance.urn.name(), GuestRoutes::of(self.state, instance));
-        if !member.detail.dhcp_addresses().any(|address| address == to) {
+        if member.detail.provider_network.is_none()
+            && !member.detail.dhcp_addresses().any(|address| address == to)
+        {
             let why = message!(
                 "trace.secondary-address",
                 "DHCP assigns only a NIC's first IPv4 address; {to} works only if you add it in the guest of {name}"

@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use rempart_api::network::{Cidr, NetworkSpec};
 use rempart_api::workflow::{CreateNetwork, DEFAULT_NETWORK, Delete, KeepReason};
-use rempart_api::{ErrorCode, Kind, Urn};
+use rempart_api::{ErrorCode, Kind, Urn, provider_network};
 use serde_json::json;
 
+use super::provider_networks::GrantedNetwork;
 use crate::core::cidr_block::CidrBlock;
 use crate::core::object::{InternetAccess, Object};
 use crate::core::planner::lookup::{inside, invalid, named, relative, workspace_of};
@@ -25,7 +26,7 @@ const WEB_GROUP: &str = "allow-web";
 /// The IPv4 block of a network whose request names none.
 const ANY_BLOCK: &str = "0.0.0.0/16";
 
-/// The layout of a new network, which has one subnet for all zones.
+/// The layout of a new network, which has one subnet.
 #[derive(Clone)]
 pub(crate) struct NetworkLayout {
     pub(crate) cidr: Cidr,
@@ -33,6 +34,9 @@ pub(crate) struct NetworkLayout {
     pub(crate) subnet_cidr: Cidr,
     pub(crate) internet: InternetAccess,
     pub(crate) sku: Option<String>,
+    /// The zone of the subnet; empty for all.
+    pub(crate) zone: String,
+    pub(crate) provider_network: Option<String>,
 }
 
 impl NetworkLayout {
@@ -48,13 +52,46 @@ impl NetworkLayout {
                 egress_only: false,
             },
             sku: None,
+            zone: String::new(),
+            provider_network: None,
+        }
+    }
+
+    /// Returns the layout of a network that is bridged to `provider`.
+    pub(crate) fn bridged(network: &Urn, provider: GrantedNetwork<'_>) -> NetworkLayout {
+        NetworkLayout {
+            cidr: provider.spec.cidr.clone(),
+            subnet_cidr: provider.spec.cidr.clone(),
+            internet: InternetAccess::default(),
+            zone: provider.spec.zone.clone().unwrap_or_default(),
+            provider_network: Some(provider.name.to_owned()),
+            ..NetworkLayout::automatic(network)
         }
     }
 }
 
 impl Plan<CreateNetwork, NetworkSpec> for Planner<'_> {
     fn plan(&mut self, network: &Urn, request: &CreateNetwork) -> Result<(), Refusal> {
-        let mut layout = NetworkLayout { sku: request.sku.clone(), ..NetworkLayout::automatic(network) };
+        let mut layout = match &request.provider_network {
+            None => NetworkLayout::automatic(network),
+            Some(_) if request.cidr.is_some() => {
+                let why = message!(
+                    "create-network.bridged-block",
+                    "does not apply to a provider network, which has its own blocks"
+                );
+                return Err(invalid("/cidr", why));
+            }
+            Some(name) => match self.state().granted_network(name, network.tenant()) {
+                Some(provider) => NetworkLayout::bridged(network, provider),
+                None => {
+                    return Err(invalid(
+                        "/providerNetwork",
+                        self.state().not_offered(name, network.tenant()),
+                    ));
+                }
+            },
+        };
+        layout.sku.clone_from(&request.sku);
         if let Some(cidr) = &request.cidr {
             let prefix = cidr.split_once('/').and_then(|(_, prefix)| prefix.parse::<u8>().ok());
             let prefix = prefix.filter(|prefix| *prefix <= 28);
@@ -131,12 +168,18 @@ impl Planner<'_> {
             (network, json!({ "cidr": self.distinct_cidr(network, &layout.cidr), "skuRef": relative(&sku) })),
             (&gateway, json!({ "egressOnly": layout.internet.egress_only.then_some(true) })),
             (&table, routes),
-            (&subnet, json!({ "cidr": layout.subnet_cidr, "routeTableRef": relative(&table), "zone": "" })),
+            (
+                &subnet,
+                json!({ "cidr": layout.subnet_cidr, "routeTableRef": relative(&table), "zone": layout.zone }),
+            ),
         ];
         for (urn, spec) in parts {
             if self.live(urn).is_none() {
                 let owner = workspace.or((urn != network).then_some(network));
-                self.create(self.put(urn, &spec)?, owner)?;
+                let mut put = self.put(urn, &spec)?;
+                let provider = layout.provider_network.clone().filter(|_| urn == network);
+                put.extensions.extend(provider.map(|name| (provider_network::EXTENSION.to_owned(), name)));
+                self.create(put, owner)?;
             }
         }
         Ok(subnet)

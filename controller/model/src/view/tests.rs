@@ -133,7 +133,11 @@ fn populated() -> (World, Vec<Urn>) {
         &in_w1(Kind::NatGateway, "nat"),
         json!({"nicRef": "nat", "publicIpRef": "nat", "zone": "a"}),
     );
+    world.upgrade(6);
+    let office = Urn::global(Kind::ProviderNetwork, "office");
+    world.created(&office, json!({"interface": "br0", "cidr": {"ipv4": "192.0.2.0/24"}}));
     urns.extend([
+        office,
         endpoint(),
         in_w1(Kind::NatGateway, "nat"),
         in_w1(Kind::Certificate, "c"),
@@ -225,6 +229,9 @@ fn every_status_matches_its_api_type() {
             Kind::ModelEndpoint => status_round_trip::<rempart_api::inference::ModelEndpointStatus>(&view),
             Kind::LoadBalancer => status_round_trip::<rempart_api::load_balancer::LoadBalancerStatus>(&view),
             Kind::NatGateway => status_round_trip::<rempart_api::nat_gateway::NatGatewayStatus>(&view),
+            Kind::ProviderNetwork => {
+                status_round_trip::<rempart_api::provider_network::ProviderNetworkStatus>(&view)
+            }
             Kind::Certificate => status_round_trip::<rempart_api::certificate::CertificateStatus>(&view),
             Kind::SshKey => status_round_trip::<rempart_api::ssh_key::SshKeyStatus>(&view),
             Kind::Snapshot => status_round_trip::<SnapshotStatus>(&view),

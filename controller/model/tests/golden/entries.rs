@@ -116,6 +116,7 @@ labels!(spec_label, SPECS, Spec {
     LoadBalancer => "load-balancer",
     Certificate => "certificate",
     NatGateway => "nat-gateway",
+    ProviderNetwork => "provider-network",
     Session => "session",
 });
 
@@ -417,6 +418,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::sessions::commands())
         .chain(crate::inference::commands_of_version_6())
         .chain([crate::backups::report()])
+        .chain(crate::provider_networks::commands())
         .map(envelope)
         .collect()
 }

@@ -18,6 +18,7 @@ mod images;
 mod inference;
 mod migrations;
 mod nat_gateways;
+mod provider_networks;
 mod proxies;
 mod rows;
 mod sessions;

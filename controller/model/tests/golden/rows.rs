@@ -249,6 +249,7 @@ fn objects() -> Vec<Object> {
                 Kind::Nic => Detail::Nic(Box::new(NicDetail {
                     health: Default::default(),
                     mac_requested: false,
+                    provider_network: None,
                     subnet: Urn::in_network(Kind::Subnet, "t1", "w1", "n1", "s"),
                     addresses: vec!["10.0.0.1".parse().unwrap(), "fd00:1::5".parse().unwrap()],
                     mac: serde_json::from_str("\"02:00:00:00:00:01\"").unwrap(),
@@ -468,6 +469,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::inference::rows_of_version_6(&objects));
     objects.push(crate::backups::row(&objects));
     objects.extend(crate::tpms::rows(&objects));
+    objects.extend(crate::provider_networks::rows(&objects));
     objects
 }
 

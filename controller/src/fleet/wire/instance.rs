@@ -5,6 +5,7 @@ use rempart_model::{DesiredInstance, DesiredNic};
 use rempart_proto::agent::v1 as proto;
 
 use super::{blob, firmware, origin, presence, uid_or_empty};
+use crate::fleet::networks::to_strings;
 use crate::pki::Sealer;
 
 pub(in crate::fleet) fn instance(instance: DesiredInstance, sealer: &Sealer) -> proto::Instance {
@@ -69,7 +70,12 @@ pub(in crate::fleet) fn instance(instance: DesiredInstance, sealer: &Sealer) -> 
 
 fn seed_nic(nic: &DesiredNic) -> proto::SeedNic {
     let (ipv4, ipv6) = nic.versions;
-    proto::SeedNic { mac: nic.mac.to_string(), ipv4, ipv6 }
+    let fixed = nic.fixed.as_ref().map(|fixed| proto::StaticAddresses {
+        addresses: fixed.addresses.clone(),
+        gateways: to_strings(&fixed.gateways),
+        resolvers: to_strings(&fixed.resolvers),
+    });
+    proto::SeedNic { mac: nic.mac.to_string(), ipv4, ipv6, fixed }
 }
 
 fn nic(nic: &DesiredNic) -> proto::Nic {

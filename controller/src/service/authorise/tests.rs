@@ -94,6 +94,7 @@ fn expected_permission(caller: &str, kind: Kind, scope_name: &str, operation: Op
         | Kind::Migration
         | Kind::TokenRevocation
         | Kind::AddressPool
+        | Kind::ProviderNetwork
         | Kind::BackupTarget => operates,
         Kind::Tenant => {
             operates

@@ -32,6 +32,8 @@ pub(super) struct FindingInputs<'a> {
     pub(super) network: &'a rempart_api::fleet_network::FleetNetwork,
     /// The result of `State::pending_routes`.
     pub(super) pending_routes: &'a [(&'a rempart_api::Urn, Vec<(&'a str, Message)>)],
+    /// The provider networks that some of their hosts lack, each with the explanation.
+    pub(super) provider_problems: &'a [(String, Message)],
     /// The ability to absorb the loss of a host.
     pub(super) failover: &'a rempart_api::failover::FailoverCapacity,
     /// The hosts that the leader fails to fence, each with the reason.

@@ -284,6 +284,11 @@ export const tenant: typeof en = {
     "Comprend un sous-réseau pour toutes les zones et une passerelle Internet. Seules les instances d’un même réseau communiquent entre elles.",
   ipv4Range: "Plage IPv4",
   ipv4RangeHint: "Un bloc CIDR tel que 10.20.0.0/16.",
+  providerNetwork: "Réseau fournisseur",
+  providerNetworkHint: "Place les instances directement sur ce VLAN du site, avec ses adresses et ses routeurs.",
+  notBridged: "Aucun : un réseau privé",
+  nicAddresses: "Adresses IP",
+  nicAddressesHint: "Adresses du réseau, séparées par des virgules.",
   networkClass: "Classe de réseau",
   deleteNetworkHint:
     "Le réseau ne doit plus contenir d’interface réseau, ni de sous-réseau ou de table de routage ajoutés après sa création.",

@@ -12,6 +12,7 @@ import migrations from "./migrations.json";
 import networks from "./networks.json";
 import permissions from "./permissions.json";
 import progress from "./progress.json";
+import providerNetworks from "./provider-networks.json";
 import region from "./region.json";
 import routing from "./routing.json";
 import signIn from "./sign-in.json";
@@ -24,6 +25,7 @@ export const messages = {
   ...quotaNouns("fr"),
   ...errors,
   ...networks,
+  ...providerNetworks,
   ...routing,
   ...balancers,
   ...certificates,

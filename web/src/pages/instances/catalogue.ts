@@ -3,6 +3,7 @@
 import { find, listFirst, listFirstOrEmpty } from "../../api/call";
 import { collection, tenantRef } from "../../api/path";
 import { usageOf } from "../../api/quota";
+import { bridgedTo } from "../../api/provider-networks";
 import type { Image, Network, Region, SecurityGroup, Sku, SshKey, StorageSku, Tenant, Usages, Workspace } from "../../api/resource";
 import { listSkus } from "../../api/skus";
 import { DEFAULT_NETWORK } from "../../api/workflow";
@@ -17,6 +18,8 @@ export interface Catalogue {
   storageSkus: StorageSku[];
   zones: string[];
   networks: string[];
+  /** Those of the networks that are bridged to a provider network. */
+  bridged: string[];
   groups: string[];
   hasDefaultGroup: boolean;
   keys: SshKey[];
@@ -75,6 +78,7 @@ export async function loadCatalogue(tenant: string, workspace: string): Promise<
     storageSkus,
     zones: regions.flatMap((region) => region.spec.availableZones),
     networks: names(networks),
+    bridged: networks.filter(bridgedTo).map(({ metadata }) => metadata.name),
     groups: names(groups),
     hasDefaultGroup: groups.some(({ metadata }) => metadata.name === DEFAULT_NETWORK),
     keys,

@@ -10,7 +10,7 @@ import { useTask, errorMessage } from "../../components/dialog";
 import { Button, ErrorNotice } from "../../components/button";
 import { Commands } from "../../components/commands";
 import { DraftViews, useDraft } from "../../components/draft";
-import { Checkbox, NameField, NumberField, Select, TextArea } from "../../components/field";
+import { Checkbox, NameField, NumberField, Select, TextArea, TextField } from "../../components/field";
 import { ResourcePicker } from "../../components/resource-picker";
 import { navigate, type Params } from "../../components/router";
 import { Section } from "../../components/section";
@@ -78,6 +78,7 @@ function initialFields(catalogue: Catalogue, tenant: string): LaunchFields {
     zone: "",
     network: DEFAULT_NETWORK,
     group: DEFAULT_NETWORK,
+    addresses: "",
     publicIp: true,
     allowWeb: false,
     keys: { names: lastKeyNames(tenant, catalogue.keys), pasted: "" },
@@ -107,6 +108,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
     onValue: bind(key).onValue,
   });
   const { source, network } = fields;
+  const isBridged = catalogue.bridged.includes(network);
   const imageOf = ({ source, sourceName }: LaunchFields) =>
     catalogue.images.find((item) => usesImage(source) && imageName(item, catalogue.images) === sourceName);
   const image = imageOf(fields);
@@ -264,9 +266,17 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
           </Section>
           <Section title={t.connectivity}>
             <div class="columns">
-              <Select label={t.network} options={[...catalogue.networks, ["", t.noNetwork]]} {...bind("network")} />
+              <Select
+                label={t.network}
+                options={[...catalogue.networks, ["", t.noNetwork]]}
+                value={network}
+                onValue={(chosen) => set({ network: chosen, addresses: "", publicIp: fields.publicIp && !catalogue.bridged.includes(chosen) })}
+              />
+              {(isBridged || fields.addresses) && (
+                <TextField label={t.nicAddresses} hint={t.nicAddressesHint} placeholder={t.automatic} {...bind("addresses")} />
+              )}
             </div>
-            {network && <Checkbox label={t.publicIp} hint={t.publicIpHint} {...tick("publicIp")} />}
+            {network && (!isBridged || fields.publicIp) && <Checkbox label={t.publicIp} hint={t.publicIpHint} {...tick("publicIp")} />}
             {network && <Checkbox label={t.allowWeb} hint={t.allowWebHint} {...tick("allowWeb")} />}
           </Section>
           <Checkbox label={t.deletionProtection} hint={t.launchProtectionHint} {...tick("isProtected")} />

@@ -30,11 +30,19 @@ export interface LaunchFields {
   /** The network, or empty for an instance without a NIC. */
   network: string;
   group: string;
+  /** The addresses of the NIC, as typed. */
+  addresses: string;
   publicIp: boolean;
   allowWeb: boolean;
   keys: KeySelection;
   userData: string;
   isProtected: boolean;
+}
+
+/** Returns the option of a NIC for the addresses that a user has typed. */
+export function requestedAddresses(text: string): { addresses?: string[] } {
+  const addresses = text.split(/[\s,;]+/).filter(Boolean);
+  return addresses.length ? { addresses } : {};
 }
 
 export function toLaunch(fields: LaunchFields, createWorkspace: boolean): Launch {
@@ -46,6 +54,7 @@ export function toLaunch(fields: LaunchFields, createWorkspace: boolean): Launch
     ...(network !== DEFAULT_NETWORK && { name: network }),
     ...(group !== DEFAULT_NETWORK && { securityGroups: [group] }),
     ...(publicIp && { publicIp }),
+    ...requestedAddresses(fields.addresses),
   };
   return {
     [source === "iso" ? "image" : source]: sourceName,
@@ -82,6 +91,7 @@ export function toFields(launch: Launch): LaunchFields {
     network: network?.none === true ? "" : asText(network?.name) || DEFAULT_NETWORK,
     group: asText(asList(network?.securityGroups)[0]) || DEFAULT_NETWORK,
     publicIp: network?.publicIp === true,
+    addresses: asList(network?.addresses).map(asText).join(", "),
     allowWeb: launch.allowWeb === true,
     keys: { names: asList(launch.sshKeyNames).map(asText), pasted: asList(launch.sshKeys).map(asText).join("\n") },
     userData: asText(launch.userData),
@@ -93,11 +103,12 @@ export function toFields(launch: Launch): LaunchFields {
 export const imageArgument = (name: string | undefined) => name?.replace(/^public\//, "tenants/public/images/");
 
 /** Returns the CLI flags for the settings of a NIC. */
-export const networkFlags = ({ none, name, securityGroups = [], publicIp }: NonNullable<Launch["network"]> = {}) => [
+export const networkFlags = ({ none, name, securityGroups = [], publicIp, addresses = [] }: NonNullable<Launch["network"]> = {}) => [
   none && "--no-network",
   flag("--network", name),
   ...securityGroups.map((group) => flag("--security-group", group)),
   publicIp && "--public-ip",
+  ...addresses.map((address) => flag("--address", address)),
 ];
 
 /** Returns the command for a request that `toLaunch` has built. */

@@ -10,13 +10,13 @@ import { RequestButton } from "../../components/action-buttons";
 import { GroupSelect, NetworkSelect } from "../../components/choices";
 import { nameColumn } from "../../components/columns";
 import { cliIn } from "../../components/commands";
-import { Checkbox } from "../../components/field";
+import { Checkbox, TextField } from "../../components/field";
 import { ResourceTable } from "../../components/listing";
 import { ResourcePicker } from "../../components/resource-picker";
 import { Section } from "../../components/section";
 import { kindTitle } from "../../locales/kinds";
 import { t } from "../../locales/tenant";
-import { networkFlags } from "./launch";
+import { networkFlags, requestedAddresses } from "./launch";
 
 /** The kinds whose NICs no instance can use. */
 const NETWORK_SERVICES = ["network-load-balancer", "internet-nat-gateway-instance"];
@@ -46,10 +46,12 @@ function AttachNic({ view, scope }: { view: Instance; scope: Scope }) {
   const [network, setNetwork] = useState("");
   const [group, setGroup] = useState("");
   const [publicIp, setPublicIp] = useState(false);
+  const [addresses, setAddresses] = useState("");
   const options: NetworkOptions = {
     ...(network && { name: network }),
     ...(group && { securityGroups: [group] }),
     ...(publicIp && { publicIp }),
+    ...requestedAddresses(addresses),
   };
   return (
     <RequestButton
@@ -73,6 +75,7 @@ function AttachNic({ view, scope }: { view: Instance; scope: Scope }) {
       {!nic && (
         <>
           <NetworkSelect scope={scope} empty={t.automatic} value={network} onValue={setNetwork} />
+          <TextField label={t.nicAddresses} hint={t.nicAddressesHint} placeholder={t.automatic} value={addresses} onValue={setAddresses} />
           <GroupSelect scope={scope} empty={t.automatic} value={group} onValue={setGroup} />
           <Checkbox label={t.publicIp} checked={publicIp} onValue={setPublicIp} hint={t.publicIpHint} />
         </>

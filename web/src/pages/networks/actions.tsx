@@ -1,20 +1,28 @@
 // Creates and deletes a network with its subnet, route table and internet gateway.
 
 import { useState } from "preact/hooks";
+import { find } from "../../api/call";
 import { createPermission } from "../../api/dry-run";
-import { collection, skusOf, type Scope } from "../../api/path";
-import type { Network } from "../../api/resource";
+import { collection, skusOf, tenantRef, type Scope } from "../../api/path";
+import { useLoaded } from "../../api/poll";
+import type { ProviderNetworkOffer } from "../../api/provider-networks";
+import type { Network, Resource } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { RequestButton } from "../../components/action-buttons";
 import { NameSelect } from "../../components/choices";
 import { cliIn, flag } from "../../components/commands";
-import { NameField, TextField } from "../../components/field";
+import { NameField, Select, TextField } from "../../components/field";
 import { DeleteWithParts } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 
+type Tenant = Resource<unknown, { providerNetworks?: ProviderNetworkOffer[] }>;
+
 export function NewNetwork({ scope }: { scope: Scope }) {
   const [name, setName] = useState("");
-  const [cidr, setCidr] = useState("");
+  const [block, setBlock] = useState("");
+  const [providerNetwork, setProviderNetwork] = useState("");
+  const cidr = providerNetwork ? "" : block;
+  const offers = useLoaded(() => find<Tenant>(tenantRef(scope.tenant)).catch(() => undefined), [scope.tenant])?.status?.providerNetworks;
   const [sku, setSku] = useState("");
   const networks = collection("networks", scope);
   const shown = name || "back";
@@ -23,11 +31,25 @@ export function NewNetwork({ scope }: { scope: Scope }) {
       label={t.createNetwork}
       confirm={t.create}
       requires={createPermission(networks)}
-      request={workflowRequest(`${networks}/${shown}`, "create-network", { ...(cidr && { cidr }), ...(sku && { sku }) })}
-      rempart={cliIn(scope, "create", "network", shown, flag("--cidr", cidr), flag("--sku", sku))}
+      request={workflowRequest(`${networks}/${shown}`, "create-network", {
+        ...(cidr && { cidr }),
+        ...(providerNetwork && { providerNetwork }),
+        ...(sku && { sku }),
+      })}
+      rempart={cliIn(scope, "create", "network", shown, flag("--cidr", cidr), flag("--provider-network", providerNetwork), flag("--sku", sku))}
     >
       <NameField value={name} onValue={setName} hint={t.createNetworkHint} />
-      <TextField label={t.ipv4Range} value={cidr} onValue={setCidr} placeholder={t.automatic} hint={t.ipv4RangeHint} />
+      {offers && (
+        <Select
+          label={t.providerNetwork}
+          hint={t.providerNetworkHint}
+          empty={t.notBridged}
+          options={offers.map((offer) => offer.name)}
+          value={providerNetwork}
+          onValue={setProviderNetwork}
+        />
+      )}
+      {!providerNetwork && <TextField label={t.ipv4Range} value={block} onValue={setBlock} placeholder={t.automatic} hint={t.ipv4RangeHint} />}
       <NameSelect
         label={t.networkClass}
         collection={skusOf("networks", scope)}

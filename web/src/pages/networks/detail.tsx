@@ -1,6 +1,7 @@
 // The page of a network: its CIDR blocks and its route tables.
 
 import { nameOf, resolve, siblings, type Scope } from "../../api/path";
+import { bridgedTo } from "../../api/provider-networks";
 import type { Network, Route, RoutingTable, Status, Subnet } from "../../api/resource";
 import { useWatch } from "../../api/watch";
 import { ErrorNotice } from "../../components/button";
@@ -22,14 +23,23 @@ function Content({ view, scope }: DetailProps<Network>) {
     const blocks = [view.status.cidr, ...(view.status.additionalCidrs ?? [])].flatMap((cidr) => cidr[version] ?? []);
     return blocks.length > 0 && blocks.map((block) => <code key={block}>{block}</code>);
   };
+  const provider = bridgedTo(view);
+  const granted = [...(provider?.grant.addresses ?? []), ...(provider?.grant.automaticAddresses ?? [])];
   return (
     <DetailFrame view={view}>
       <dl class="facts">
         <Fact term="IPv4">{blocksOf("ipv4")}</Fact>
         <Fact term="IPv6">{blocksOf("ipv6")}</Fact>
+        {provider && (
+          <>
+            <Fact term={t.providerNetwork}>{provider.name}</Fact>
+            <Fact term={t.gateways}>{provider.gateways.join(", ")}</Fact>
+            <Fact term={t.grantedAddresses}>{granted.join(", ")}</Fact>
+          </>
+        )}
         <Fact term={t.created}>{ago(view.metadata.createdAt)}</Fact>
       </dl>
-      <RouteTables network={view.metadata.ref} scope={scope} />
+      {provider ? <p class="note">{t.bridgedNote}</p> : <RouteTables network={view.metadata.ref} scope={scope} />}
     </DetailFrame>
   );
 }

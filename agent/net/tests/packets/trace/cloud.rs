@@ -256,6 +256,7 @@ fn network(desired: DesiredNetwork) -> net::Network {
         packets_per_second: 0,
     });
     let spec = net::NetworkSpec {
+        bridging: None,
         uid: desired.uid,
         vni: desired.vni,
         mtu: desired.mtu,

@@ -42,9 +42,9 @@ impl PlannedInstance {
             .nics
             .iter()
             .enumerate()
-            .map(|(position, nic)| PlannedNic::new(context, &urn, position, nic))
+            .map(|(position, nic)| PlannedNic::new(context, &urn, &guest, position, nic))
             .collect();
-        let body = json!({ "spec": { "zone": context.catalog.first_zone()? } });
+        let body = json!({ "spec": { "zone": context.zone()? } });
         let mut instance = PlannedInstance { urn, body, guest, profile, volumes: Vec::new(), nics };
         instance.add_hardware(context, obstacles).await?;
         let mut losses = instance.add_volumes(context, obstacles).await?;
@@ -169,9 +169,12 @@ impl PlannedInstance {
         losses.extend(disconnected.map(|nic| {
             format!("the disconnected state of {0}: to keep it off the network, add --omit {0}", nic.label)
         }));
-        if !nics.is_empty() {
+        if self.nics.iter().any(|nic| !nic.has_addresses()) {
+            losses.push("its IP addresses and the names of its interfaces: enable DHCP on all of them, or add --address".to_owned());
+        } else if !nics.is_empty() {
             losses.push(
-                "its IP addresses and the names of its interfaces: enable DHCP on all of them".to_owned(),
+                "the names of its interfaces: match them by MAC address, or a static address is not applied"
+                    .to_owned(),
             );
         }
         if !context.keeps_identity && nics.iter().any(|nic| nic.mac.is_some()) {

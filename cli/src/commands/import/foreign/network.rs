@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use rempart_api::portability::MAC_ADDRESS;
-use rempart_api::workflow::DEFAULT_NETWORK;
+use rempart_api::workflow::{DEFAULT_NETWORK, NetworkOptions};
 use rempart_api::{Kind, Reference, Urn};
-use rempart_foreign_vm::Nic;
+use rempart_foreign_vm::{Guest, Nic};
 use serde_json::{Value, json};
 
 use super::Context;
@@ -26,11 +26,19 @@ pub(super) struct PlannedNic {
     urn: Urn,
     network: Urn,
     nic: Nic,
+    /// The addresses that the user has named.
+    addresses: Vec<String>,
 }
 
 impl PlannedNic {
     /// Plans the NIC at a position. Its name is the one that `rempart run` or `rempart nic attach` would choose.
-    pub(super) fn new(context: &Context<'_>, instance: &Urn, position: usize, nic: &Nic) -> PlannedNic {
+    pub(super) fn new(
+        context: &Context<'_>,
+        instance: &Urn,
+        guest: &Guest,
+        position: usize,
+        nic: &Nic,
+    ) -> PlannedNic {
         let name = match position {
             0 => instance.name().to_owned(),
             1 => format!("{}-nic", instance.name()),
@@ -41,7 +49,12 @@ impl PlannedNic {
             urn: instance.sibling(Kind::Nic, &name),
             network: instance.sibling(Kind::Network, network.unwrap_or(DEFAULT_NETWORK)),
             nic: Nic { mac: nic.mac.clone().filter(|_| context.keeps_identity), ..nic.clone() },
+            addresses: context.options.addresses_of(guest, nic),
         }
+    }
+
+    pub(super) fn has_addresses(&self) -> bool {
+        !self.addresses.is_empty()
     }
 
     /// Returns the line of the plan.
@@ -49,10 +62,18 @@ impl PlannedNic {
         let Nic { label, network, mac, .. } = &self.nic;
         let mac = mac.as_ref().map_or("a new MAC address".to_owned(), |mac| format!("the MAC address {mac}"));
         let from = if network.is_empty() { String::new() } else { format!(" from {network:?}") };
-        format!("- a NIC in the network {:?}, with {mac}: {label}{from}, {model}", self.network.name())
+        let at = if self.addresses.is_empty() {
+            String::new()
+        } else {
+            format!(" at {}", self.addresses.join(", "))
+        };
+        format!("- a NIC in the network {:?}{at}, with {mac}: {label}{from}, {model}", self.network.name())
     }
 
-    fn body(&self, instance: &Urn, spec: Value) -> Value {
+    fn body(&self, instance: &Urn, mut spec: Value) -> Value {
+        if !self.addresses.is_empty() {
+            spec["addresses"] = json!(self.addresses);
+        }
         let mut body = legacy::owned_by(instance.name(), spec);
         self.nic.mac.iter().for_each(|mac| set_entry(&mut body, "extensions", MAC_ADDRESS, mac));
         body
@@ -64,13 +85,14 @@ impl PlannedNic {
         let subnet = referred(&view.spec["subnetRef"], Kind::Subnet, &self.urn);
         let has_mac = |mac: &String| view.status.as_ref().is_some_and(|status| status["macAddress"] == **mac);
         let is_same = subnet.is_some_and(|subnet| subnet.network() == self.network.name())
-            && self.nic.mac.iter().all(has_mac);
+            && self.nic.mac.iter().all(has_mac)
+            && (self.addresses.is_empty() || view.spec["addresses"] == json!(self.addresses));
         if is_same && view.metadata.deleted_at.is_none() {
             return Ok(true);
         }
         Err(Failure::new(
             Exit::Refused,
-            format!("{} already exists, with another network or MAC address", full_name(&self.urn)),
+            format!("{} already exists, with another network, address or MAC address", full_name(&self.urn)),
         )
         .next("Delete it, or choose another name with --name"))
     }
@@ -78,7 +100,7 @@ impl PlannedNic {
 
 /// Turns a lack of permissions into a warning, unless the user has named a network. Returns whether the NICs are kept.
 fn is_permitted(context: &Context<'_>, result: Result<()>) -> Result<bool> {
-    let is_named = context.session.settings.network.is_some() || !context.options.map_network.is_empty();
+    let is_named = context.session.settings.network.is_some() || context.options.configures_nics();
     match result {
         Err(failure) if failure.forbidden && !is_named => {
             context.session.screen.note(&format!("warning: the import creates no NICs: {}", failure.text));
@@ -92,6 +114,9 @@ fn is_permitted(context: &Context<'_>, result: Result<()>) -> Result<bool> {
 pub(super) async fn check(context: &Context<'_>, instances: &mut [PlannedInstance]) -> Result<()> {
     let check = async {
         let (mut writes, mut macs) = (Vec::new(), BTreeSet::new());
+        for group in &context.options.security_groups {
+            context.session.get(&context.session.urn(Kind::SecurityGroup, group)?).await?;
+        }
         for (instance, nic) in
             instances.iter().flat_map(|instance| instance.nics.iter().map(move |nic| (instance, nic)))
         {
@@ -100,8 +125,7 @@ pub(super) async fn check(context: &Context<'_>, instances: &mut [PlannedInstanc
                 let why = format!("the MAC address {mac} would be twice in {}", full_name(&nic.network));
                 return Err(Failure::new(Exit::Refused, why).next(OTHER_MAC));
             }
-            let subnet =
-                legacy::find_subnet(context.session, &nic.network, context.catalog.first_zone()?).await?;
+            let subnet = legacy::find_subnet(context.session, &nic.network, context.zone()?).await?;
             if let (Some(subnet), false) = (subnet, nic.exists(context).await?) {
                 writes.push((
                     nic.urn.clone(),
@@ -109,7 +133,9 @@ pub(super) async fn check(context: &Context<'_>, instances: &mut [PlannedInstanc
                 ));
             }
         }
-        let is_about_mac = |failure: &Failure| macs.iter().any(|(_, mac)| failure.text.contains(*mac));
+        let is_about_mac = |failure: &Failure| {
+            macs.iter().any(|(_, mac)| failure.text.contains(&format!("{mac} is in use")))
+        };
         preflight::check(context.session, writes)
             .await
             .map_err(|failure| if is_about_mac(&failure) { failure.next(OTHER_MAC) } else { failure })
@@ -126,13 +152,10 @@ pub(super) async fn create(context: &Context<'_>, instance: &mut PlannedInstance
     let create = async {
         for nic in &instance.nics {
             if !nic.exists(context).await? {
-                let spec = legacy::prepare_nic(
-                    session,
-                    &instance.urn,
-                    context.catalog.first_zone()?,
-                    nic.network.name(),
-                )
-                .await?;
+                let mut options = NetworkOptions::default();
+                options.name = Some(nic.network.name().to_owned());
+                options.security_groups.clone_from(&context.options.security_groups);
+                let spec = legacy::prepare_nic(session, &instance.urn, context.zone()?, &options).await?;
                 session.create(&nic.urn, &nic.body(&instance.urn, spec)).await?;
                 session.screen.note(&format!("Created {}.", full_name(&nic.urn)));
             }

@@ -1,6 +1,7 @@
 //! The options with which a user chooses guests, and corrects what their definition says.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use rempart_api::hardware::HardwareProfile;
@@ -27,7 +28,13 @@ pub(crate) struct GuestOptions {
     pub(super) deployment_option: Option<String>,
     /// Network for the NICs in a port group or bridge, or for one NIC; can be repeated. Other NICs are in --network
     #[arg(long, value_name = "SOURCE=NETWORK", value_parser = network_mapping)]
-    pub(super) map_network: Vec<(String, String)>,
+    map_network: Vec<(String, String)>,
+    /// Address of the first NIC, or of the NIC with this label; can be repeated
+    #[arg(long, value_name = "[NIC=]ADDRESS", value_parser = address_mapping)]
+    address: Vec<(Option<String>, IpAddr)>,
+    /// Security group of the NICs; can be repeated (default: "default", which allows SSH and ping)
+    #[arg(long = "security-group", value_name = "NAME", value_parser = argument::name)]
+    pub(super) security_groups: Vec<String>,
     /// Read a disk from this file or block device; can be repeated
     #[arg(long, value_name = "DISK=FILE", value_parser = disk_mapping)]
     disk: Vec<(String, PathBuf)>,
@@ -46,6 +53,9 @@ pub(crate) struct GuestOptions {
     /// Instance SKU; defaults to the smallest one with enough CPUs and memory
     #[arg(long)]
     pub(super) sku: Option<String>,
+    /// Zone of the instances; defaults to the first
+    #[arg(long)]
+    pub(super) zone: Option<String>,
     /// Storage SKU of the volumes
     #[arg(long, value_name = "SKU")]
     pub(super) volume_sku: Option<String>,
@@ -60,9 +70,25 @@ fn network_mapping(text: &str) -> Parsed<(String, String)> {
     Ok((source.to_owned(), argument::name(network)?))
 }
 
+fn address_mapping(text: &str) -> Parsed<(Option<String>, IpAddr)> {
+    let (nic, address) =
+        text.rsplit_once('=').map_or((None, text), |(nic, address)| (Some(nic.to_owned()), address));
+    Ok((
+        nic,
+        address
+            .parse()
+            .map_err(|_| "must be an address without a prefix length, such as 192.0.2.7 or net1=192.0.2.7")?,
+    ))
+}
+
 fn disk_mapping(text: &str) -> Parsed<(String, PathBuf)> {
     let (disk, file) = text.split_once('=').ok_or("must be a disk and its file, such as scsi0=disk.raw")?;
     Ok((disk.to_owned(), file.into()))
+}
+
+/// Returns the label of the NIC that an `--address` is for.
+fn nic_label<'a>(label: Option<&'a str>, guest: &'a Guest) -> &'a str {
+    label.or(guest.nics.first().map(|nic| nic.label.as_str())).unwrap_or("NIC")
 }
 
 /// Refuses the value of an option unless it is one of `known`.
@@ -98,11 +124,13 @@ impl GuestOptions {
             check_known("--map-network", from, nics().flat_map(|nic| [&nic.label, &nic.network]))?;
         }
         if guests.len() > 1
-            && (self.name.is_some() || self.boot_disk.is_some() || self.disk.len() + self.omit.len() > 0)
+            && (self.name.is_some()
+                || self.boot_disk.is_some()
+                || self.disk.len() + self.omit.len() + self.address.len() > 0)
         {
             let names: Vec<&str> = guests.iter().map(|(name, _)| name.as_str()).collect();
             return Err(Failure::usage(
-                "--name, --disk, --omit and --boot-disk apply to one guest, but the source has several",
+                "--name, --disk, --omit, --address and --boot-disk apply to one guest, but the source has several",
             )
             .next(format!("Add --guest with one of {}", names.join(", "))));
         }
@@ -134,6 +162,13 @@ impl GuestOptions {
         for (option, label) in named.chain(self.boot_disk.iter().map(|label| ("--boot-disk", label))) {
             check_known(option, label, guest.disks.iter().map(|disk| &disk.label))?;
         }
+        for (label, _) in &self.address {
+            check_known(
+                "--address",
+                nic_label(label.as_deref(), guest),
+                guest.nics.iter().map(|nic| &nic.label),
+            )?;
+        }
         let boot = self.boot_disk.as_deref().unwrap_or_default();
         if let Some(position) = guest.disks.iter().position(|disk| disk.label.eq_ignore_ascii_case(boot)) {
             guest.disks[..=position].rotate_right(1);
@@ -151,6 +186,20 @@ impl GuestOptions {
     /// Returns the file that the user has named for a disk.
     pub(super) fn file_of(&self, label: &str) -> Option<&Path> {
         self.disk.iter().rfind(|(disk, _)| disk.eq_ignore_ascii_case(label)).map(|(_, file)| file.as_path())
+    }
+
+    /// Returns whether any option requires NICs.
+    pub(super) fn configures_nics(&self) -> bool {
+        self.map_network.len() + self.address.len() + self.security_groups.len() > 0
+    }
+
+    /// Returns the addresses that the user has given to a NIC of `guest`.
+    pub(super) fn addresses_of(&self, guest: &Guest, nic: &Nic) -> Vec<String> {
+        let own = self
+            .address
+            .iter()
+            .filter(|(label, _)| nic_label(label.as_deref(), guest).eq_ignore_ascii_case(&nic.label));
+        own.map(|(_, address)| address.to_string()).collect()
     }
 
     /// Returns the network to which the user has mapped a NIC, or else its port group.

@@ -102,15 +102,23 @@ pub(super) fn protect(put: &mut PutCommand) {
     put.extensions.insert(DELETION_PROTECTION.to_owned(), ON.to_owned());
 }
 
+/// Returns the field `addresses` of a new NIC.
+pub(super) fn requested_addresses(options: &NetworkOptions) -> Value {
+    json!(Some(&options.addresses).filter(|all| !all.is_empty()))
+}
+
 /// Refuses options that contradict each other, and returns whether they ask for a NIC.
 pub(super) fn asks_for_nic(options: &NetworkOptions) -> Result<bool, Refusal> {
-    let asks = options.name.is_some() || !options.security_groups.is_empty() || options.public_ip;
+    let asks = options.name.is_some()
+        || !options.security_groups.is_empty()
+        || options.public_ip
+        || !options.addresses.is_empty();
     if asks && options.none {
         return Err(invalid(
             "/network/none",
             message!(
                 "launch.no-network-conflict",
-                "cannot be combined with a network, security groups or a public IP"
+                "cannot be combined with a network, addresses, security groups or a public IP"
             ),
         ));
     }
@@ -421,7 +429,7 @@ impl Planner<'_> {
             groups.push(web);
         }
         let groups: Vec<Value> = groups.iter().map(absolute).collect();
-        let mut spec = json!({ "subnetRef": absolute(&subnet), "securityGroupRefs": groups });
+        let mut spec = json!({ "subnetRef": absolute(&subnet), "securityGroupRefs": groups, "addresses": requested_addresses(options) });
         if options.public_ip {
             let address = instance.sibling(Kind::PublicIp, instance.name());
             self.add(

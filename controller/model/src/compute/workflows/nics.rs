@@ -7,7 +7,7 @@ use rempart_api::workflow::{AttachNic, DetachNic, NetworkOptions};
 use rempart_api::{Kind, Reference, Urn};
 use serde_json::{Value, json};
 
-use super::launch::asks_for_nic;
+use super::launch::{asks_for_nic, requested_addresses};
 use crate::core::object::Object;
 use crate::core::planner::lookup::{absolute, invalid, named};
 use crate::core::planner::{Plan, Planner};
@@ -92,7 +92,7 @@ impl Planner<'_> {
             None => self.security_groups(urn, &options.security_groups)?,
         };
         let groups: Vec<Value> = groups.iter().map(absolute).collect();
-        let mut spec = json!({ "subnetRef": absolute(&subnet), "securityGroupRefs": groups });
+        let mut spec = json!({ "subnetRef": absolute(&subnet), "securityGroupRefs": groups, "addresses": requested_addresses(options) });
         if options.public_ip {
             spec["publicIpRefs"] = json!([absolute(&self.create_public_ip(urn, nic.name(), zone)?)]);
         }

@@ -57,6 +57,8 @@ pub enum PlacementRule {
     PublicAddress,
     /// Not enough GPUs of the instance's model left.
     Gpus,
+    /// The host has no working link to a provider network of the instance.
+    ProviderNetwork,
     /// The host's agent lacks a feature that the instance uses.
     Agent(AgentFeature),
 }
@@ -109,6 +111,9 @@ impl PlacementRule {
                 "placement.public-address",
                 "{hosts} without the routed block of the instance's public IP"
             ),
+            PlacementRule::ProviderNetwork => {
+                message!("placement.provider-network", "{hosts} without the instance's provider network")
+            }
             PlacementRule::PoolSpace => {
                 message!("placement.no-pool-space", "{hosts} with insufficient space in the storage pool")
             }

@@ -9,7 +9,7 @@ use rempart_api::fleet_network::{CheckFailure, NetworkPolicy, NetworkPolicyChang
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::core::object::{IssuedCertificate, OrderChallenges, ProxyState};
+use crate::core::object::{IssuedCertificate, Mac, OrderChallenges, ProxyState};
 use crate::core::version::ClusterVersion;
 
 /// See [`super::Command::Network`].
@@ -56,6 +56,9 @@ impl NetworkCommand {
             }
             Self::Health(_, nics) if nics.values().flatten().any(|(key, _)| key.id != 0) => {
                 ClusterVersion::WITH_BALANCER_ROUTES
+            }
+            Self::Host(_, uplink) if !uplink.provider_links.is_empty() => {
+                ClusterVersion::WITH_PROVIDER_NETWORKS
             }
             _ => ClusterVersion::WITH_NETWORK_POLICY,
         }
@@ -148,6 +151,33 @@ pub struct HostUplink {
     pub routed_blocks: Vec<String>,
     /// The address at which it accepts migrations. Only agents that take part in network checks report it.
     pub migration_address: Option<SocketAddr>,
+    /// The state of its links to provider networks, by the names of those.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub provider_links: BTreeMap<String, ProviderLinkReport>,
+}
+
+/// The way from a host to a provider network.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ProviderLink {
+    /// The name of a bridge, a NIC or a bond.
+    pub interface: String,
+    /// The 802.1Q tag.
+    pub vlan: Option<u32>,
+}
+
+/// The state of a host's link to a provider network, as its agent reports it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ProviderLinkReport {
+    /// The link that the agent has examined. The report says nothing about any other.
+    pub link: ProviderLink,
+    /// The reason why guests cannot use the link.
+    pub problem: Option<String>,
+    /// The host's own IP addresses on that network.
+    pub addresses: BTreeSet<IpAddr>,
+    /// The host's own MAC addresses on that network.
+    pub macs: BTreeSet<Mac>,
 }
 
 impl HostUplink {

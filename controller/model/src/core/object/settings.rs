@@ -84,6 +84,9 @@ pub struct SavedNic {
     /// Attached public IPs.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub public_ips: Vec<SavedPublicIp>,
+    /// The name of the provider network that its network is bridged to.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub provider_network: Option<String>,
 }
 
 /// The routes of a subnet that lead to an internet gateway.

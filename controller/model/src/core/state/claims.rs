@@ -5,17 +5,17 @@
 //! determine how an address may be used and when it is released.
 
 use imbl::OrdMap;
-use rempart_api::Urn;
 use rempart_api::network::IpVersion;
+use rempart_api::{Kind, Urn};
 
 use crate::core::cidr_block::{CidrBlock, VERSIONS, block_of, blocks_of_spec, number_of, pool_blocks};
-use crate::core::object::{BlocksDetail, Detail, Object};
+use crate::core::object::{BlocksDetail, Detail, NicDetail, Object};
 use crate::core::spec::Spec;
 
 /// A number space in which each number has at most one owner.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ClaimSpace {
-    /// Addresses of a subnet, held by NICs.
+    /// Addresses of a subnet or a provider network, held by NICs.
     Subnet(Urn, IpVersion),
     /// Addresses of a network, held by subnets in blocks.
     Network(Urn, IpVersion),
@@ -25,7 +25,7 @@ pub(crate) enum ClaimSpace {
     Pools(IpVersion),
     /// MAC addresses of the cluster, held by NICs.
     Mac,
-    /// MAC addresses that tenants chose in a network, held by NICs.
+    /// MAC addresses that tenants chose in a network or a provider network, held by NICs.
     RequestedMac(Urn),
     /// VXLAN identifiers, held by networks.
     Vni,
@@ -134,6 +134,34 @@ impl Claims {
     }
 }
 
+/// The resources within which the addresses of a NIC are unique.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct AddressScopes {
+    /// The scope of its IP addresses.
+    pub(crate) addresses: Urn,
+    /// The scope of its MAC address.
+    pub(crate) macs: Urn,
+}
+
+impl AddressScopes {
+    /// Returns the scopes of the NICs in a subnet. All tenants of a provider network share one link, and therefore both scopes.
+    pub(crate) fn of(subnet: &Urn, provider_network: Option<&str>) -> AddressScopes {
+        match provider_network.map(|name| Urn::global(Kind::ProviderNetwork, name)) {
+            Some(shared) => AddressScopes { addresses: shared.clone(), macs: shared },
+            None => AddressScopes {
+                addresses: subnet.clone(),
+                macs: subnet.parent().unwrap_or_else(|| subnet.clone()),
+            },
+        }
+    }
+}
+
+impl NicDetail {
+    pub(crate) fn scopes(&self) -> AddressScopes {
+        AddressScopes::of(&self.subnet, self.provider_network.as_deref())
+    }
+}
+
 impl Object {
     /// Blocks of a network or a subnet.
     pub(crate) fn blocks(&self) -> Vec<CidrBlock> {
@@ -162,15 +190,16 @@ impl Object {
                 vec![one(ClaimSpace::Public(version), number)]
             }
             (_, Detail::Nic(nic)) => {
+                let scopes = nic.scopes();
                 let addresses = nic.addresses.iter().map(|address| {
                     let (version, number) = number_of(*address);
-                    one(ClaimSpace::Subnet(nic.subnet.clone(), version), number)
+                    one(ClaimSpace::Subnet(scopes.addresses.clone(), version), number)
                 });
-                let macs = nic
-                    .subnet
-                    .parent()
-                    .filter(|_| nic.mac_requested)
-                    .map_or(ClaimSpace::Mac, ClaimSpace::RequestedMac);
+                let macs = if nic.mac_requested {
+                    ClaimSpace::RequestedMac(scopes.macs.clone())
+                } else {
+                    ClaimSpace::Mac
+                };
                 addresses.chain([one(macs, nic.mac.0.into())]).collect()
             }
             _ => Vec::new(),

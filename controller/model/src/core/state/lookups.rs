@@ -29,6 +29,8 @@ pub(crate) struct Lookups {
     pub(crate) services_by_host: MultiIndex<Name>,
     /// The route tables that lead to anything but an internet gateway.
     pub(crate) custom_tables_by_network: MultiIndex<Urn>,
+    /// Bridged networks by the names of their provider networks.
+    pub(crate) networks_by_provider: MultiIndex<Name>,
     pub(crate) backups_by_volume: MultiIndex<Uuid>,
     pub(crate) backups_by_schedule: MultiIndex<Urn>,
 }
@@ -53,10 +55,14 @@ impl State {
                 lookups.hosts_by_own_address.update(versions, own_addresses);
                 lookups.hosts_by_public_address.update(versions, public_addresses);
                 lookups.hosts_by_routed_block.update(versions, routed_blocks);
-                if versions[0].map(server_addresses) != versions[1].map(server_addresses) {
+                let [old, new] =
+                    versions.map(|host| host.map(|host| (server_addresses(host), host.spec.zone())));
+                if old != new {
                     self.servers_changed = self.applied_index;
                 }
             }
+            Kind::ProviderNetwork => self.servers_changed = self.applied_index,
+            Kind::Network => lookups.networks_by_provider.update(versions, provider_network),
             Kind::LoadBalancer | Kind::NatGateway => lookups.services_by_host.update(versions, service_hosts),
             Kind::RouteTable => lookups.custom_tables_by_network.update(versions, network_if_custom),
             Kind::Backup => {
@@ -73,7 +79,7 @@ impl State {
         }
     }
 
-    /// Returns a number that changes whenever the addresses of a host do.
+    /// Returns a number that changes whenever a provider network does, or the addresses or the zone of a host.
     pub fn servers_changed(&self) -> u64 {
         self.servers_changed
     }
@@ -116,8 +122,8 @@ fn server_addresses(object: &Object) -> Vec<IpAddr> {
 
 fn own_addresses(object: &Object) -> Vec<IpAddr> {
     let Detail::Host(host) = &object.detail else { return Vec::new() };
-    let on_provider_network = host.addresses.own.iter().chain(&host.addresses.reserved);
-    on_provider_network.copied().chain(server_addresses(object)).collect()
+    let on_external_network = host.addresses.own.iter().chain(&host.addresses.reserved);
+    on_external_network.copied().chain(server_addresses(object)).collect()
 }
 
 fn public_addresses(object: &Object) -> Vec<IpAddr> {
@@ -128,6 +134,10 @@ fn public_addresses(object: &Object) -> Vec<IpAddr> {
 fn routed_blocks(object: &Object) -> Vec<Option<CidrBlock>> {
     let Detail::Host(host) = &object.detail else { return Vec::new() };
     host.uplink.routed_blocks.iter().map(|block| CidrBlock::parse_any(block).ok()).collect()
+}
+
+fn provider_network(object: &Object) -> Vec<Name> {
+    Vec::from_iter(object.provider_network().map(Name::from))
 }
 
 fn service_hosts(object: &Object) -> Vec<Name> {

@@ -1,7 +1,7 @@
 //! Estimates whether the other hosts could restart the instances of any one host.
 //!
-//! Deliberately absent: anti-affinity and CPU models. The estimate counts vCPUs and memory, and separately GPUs, within a zone and its
-//! Ceph pools.
+//! Deliberately absent: anti-affinity and CPU models. The estimate counts vCPUs and memory, and separately GPUs, within a zone, its
+//! Ceph pools and its provider networks.
 
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
@@ -21,10 +21,12 @@ pub fn failover_capacity(state: &State) -> FailoverCapacity {
         let Some(detail) = state.host_detail(host) else { continue };
         let (mut sizes, mut pools, mut features) = (Vec::new(), Vec::new(), BTreeSet::new());
         let mut gpus: BTreeMap<&str, Vec<(u64, u64)>> = BTreeMap::new();
+        let mut provider_networks = BTreeSet::new();
         for object in state.on_host(host).filter(|object| state.restarts_automatically(object, detail)) {
             let Detail::Instance(instance) = &object.detail else { continue };
             sizes.extend(instance.largest_size().map(|(vcpus, memory_mib)| (memory_mib, u64::from(vcpus))));
             features.extend(state.wanted_features(object).into_iter().filter(|own| own.is_essential()));
+            provider_networks.extend(state.provider_networks_of(object));
             if let Some(needed) = object.gpus() {
                 gpus.entry(&needed.model).or_default().push((needed.count.into(), 0));
             }
@@ -42,6 +44,7 @@ pub fn failover_capacity(state: &State) -> FailoverCapacity {
             name != host
                 && other.zone == offer.zone
                 && features.iter().all(|feature| !state.lacks(name, *feature))
+                && provider_networks.iter().all(|network| state.has_provider_network(name, network))
                 && pools.iter().all(|id| other.pools.iter().any(|pool| pool.id == *id))
         };
         let free = offers.iter().filter(is_target).filter_map(|(name, other)| {

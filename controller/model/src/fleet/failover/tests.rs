@@ -7,6 +7,7 @@ mod obstacles;
 mod overlaps;
 mod power_off;
 mod protocol;
+mod provider_networks;
 mod recovery;
 mod routed;
 mod undo;

@@ -80,6 +80,7 @@ impl SpecRules for LoadBalancerSpec {
     }
 
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        tx.check_not_bridged(&object)?;
         tx.admit_balancer(&mut object)?;
         Ok(put.activate(tx, object))
     }

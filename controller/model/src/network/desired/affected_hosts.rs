@@ -20,7 +20,13 @@ impl State {
             return BTreeSet::new();
         }
         let versions = || change.before.iter().chain(&change.after);
-        let networks: BTreeSet<Urn> = versions().flat_map(|object| self.networks_with(object)).collect();
+        let mut networks: BTreeSet<Urn> = versions().flat_map(|object| self.networks_with(object)).collect();
+        if change.urn.kind() == Kind::Host {
+            // Every bridged network lists the addresses of all hosts.
+            networks.extend(
+                self.provider_networks().flat_map(|(name, _)| self.networks_bridged_to(name)).cloned(),
+            );
+        }
         let mut affected = BTreeSet::new();
         for network in networks {
             let members = self.members(&network);
@@ -76,6 +82,7 @@ impl State {
             Kind::Tenant => {
                 self.of_tenant(Kind::Network, object.urn.name()).map(|network| network.urn.clone()).collect()
             }
+            Kind::ProviderNetwork => self.networks_bridged_to(object.urn.name()).cloned().collect(),
             Kind::Host => self.networks_on(object.urn.name()).into_keys().collect(),
             _ => BTreeSet::new(),
         }
@@ -86,7 +93,13 @@ impl State {
 fn concerns_networks(state: &State, change: &ObjectChange) -> bool {
     let (Some(before), Some(after)) = (&change.before, &change.after) else { return true };
     match (&before.detail, &after.detail) {
-        (Detail::Host(before), Detail::Host(after)) => before.report.network != after.report.network,
+        (Detail::Host(old), Detail::Host(new)) => {
+            let concerns_bridging = old.uplink != new.uplink
+                || old.addresses.own != new.addresses.own
+                || before.spec.zone() != after.spec.zone();
+            old.report.network != new.report.network
+                || concerns_bridging && !state.lookups.networks_by_provider.is_empty()
+        }
         (Detail::Instance(_), Detail::Instance(_)) => {
             let (Spec::Instance(old), Spec::Instance(new)) = (&before.spec, &after.spec) else { return true };
             before.placement() != after.placement()

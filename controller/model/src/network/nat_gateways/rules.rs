@@ -25,6 +25,7 @@ impl SpecRules for NatGatewaySpec {
     }
 
     fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {
+        tx.check_not_bridged(&object)?;
         check_nic(&tx.state, &object)?;
         Ok(put.activate(tx, object))
     }

@@ -126,6 +126,7 @@ impl State {
             sku_ref: spec.sku_ref.clone(),
             groups: self.targets(nic, Kind::SecurityGroup).collect(),
             public_ips,
+            provider_network: detail.provider_network.clone(),
         })
     }
 

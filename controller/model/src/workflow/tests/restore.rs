@@ -190,3 +190,37 @@ fn restore_opens_nothing_that_was_closed() {
     assert_eq!(rules.as_array().map(Vec::len), Some(1));
     assert_eq!(rules[0]["sourceRef"][0]["resource"], json!(there(Kind::SecurityGroup, "app")));
 }
+
+#[test]
+fn instance_returns_to_its_provider_network_while_that_is_offered() {
+    let mut world = World::for_workflows();
+    world.add_office();
+    world.report_link("h1", None);
+    let db = world.launched("db", json!({"network": {"name": "office", "addresses": ["192.0.2.7"]}}));
+    back_up(&mut world, "b", &db);
+    let restore = |world: &mut World, body: Value| {
+        let warnings = world.workflow(&instance("copy"), "restore", body).unwrap().warnings;
+        let Detail::Nic(detail) = world.get(&nic("copy")).detail.clone() else { unreachable!() };
+        world.converge();
+        world.workflow(&instance("copy"), "delete", json!({})).unwrap();
+        world.converge();
+        (detail.provider_network.is_some(), detail.addresses[0].to_string(), format!("{warnings:?}"))
+    };
+    // The original still has its address.
+    assert_eq!(restore(&mut world, json!({"backup": "b"})).1, "192.0.2.100");
+    assert_eq!(
+        restore(&mut world, json!({"backup": "b", "network": {"addresses": ["192.0.2.8"]}})).1,
+        "192.0.2.8"
+    );
+    for urn in [db, network("office")] {
+        world.workflow(&urn, "delete", json!({})).unwrap();
+        world.converge();
+    }
+    let (is_bridged, address, _) = restore(&mut world, json!({"backup": "b"}));
+    assert!(is_bridged && address == "192.0.2.7", "{address}");
+
+    world.workflow(&network("office"), "delete", json!({})).unwrap();
+    world.deleted(&office());
+    let (is_bridged, _, warnings) = restore(&mut world, json!({"backup": "b"}));
+    assert!(!is_bridged && warnings.contains("is not connected to the site"), "{warnings}");
+}

@@ -24,6 +24,11 @@ pub(super) fn check(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
         );
         add_finding(findings, Urgency::Soon, "no-internet-access", message, problem);
     }
+    for (name, explanation) in facts.provider_problems {
+        let message =
+            message!("health.provider-network", "Provider network {name} is not available on all its hosts.");
+        add_finding(findings, Urgency::Soon, "provider-network-unavailable", message, explanation);
+    }
     report_failed_checks(facts, findings);
     report_pending_routes(facts, findings);
     let pinned: Vec<_> = facts

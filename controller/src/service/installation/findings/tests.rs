@@ -120,6 +120,7 @@ impl Fixture {
                 &table,
                 vec![("10.9.0.0/16", "instance vpn is stopped".into()); self.pending_routes],
             )],
+            provider_problems: &[],
             network: &Default::default(),
             pools: &self.pools,
             failover: &self.failover,

@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 
 use super::apply_metadata;
 use super::groups::RestoredGroups;
-use crate::compute::workflows::launch::asks_for_nic;
+use crate::compute::workflows::launch::{asks_for_nic, requested_addresses};
 use crate::core::cidr_block::{address_of, number_of};
 use crate::core::object::{Detail, SavedNic, SavedPublicIp};
 use crate::core::planner::Planner;
 use crate::core::planner::lookup::{absolute, inside, workspace_of};
 use crate::core::refusal::Refusal;
-use crate::core::state::claims::ClaimSpace;
+use crate::core::state::claims::{AddressScopes, ClaimSpace};
 use crate::network::workflows::{NOWHERE, NetworkLayout};
 
 /// The instance that the NICs are for.
@@ -103,14 +103,16 @@ impl Planner<'_> {
         let mut spec = self.nic_spec(target, &subnet, &groups, public_ips)?;
         let nic = self.free_name(&instance.sibling(Kind::Nic, &target.rename(saved.urn.name())));
         let addresses = self.free_addresses(&subnet, &saved.addresses);
-        if addresses != saved.addresses {
+        if addresses != saved.addresses && options.addresses.is_empty() {
             self.warn(message!(
                 "workflow.new-addresses",
                 "{nic} gets new private addresses, because the original ones are not free in its subnet"
             ));
         }
-        (spec["addresses"], spec["skuRef"]) =
-            (json!(Some(addresses).filter(|all| !all.is_empty())), json!(saved.sku_ref));
+        if options.addresses.is_empty() {
+            spec["addresses"] = json!(Some(addresses).filter(|all| !all.is_empty()));
+        }
+        spec["skuRef"] = json!(saved.sku_ref);
         let mut put = self.put(&nic, &spec)?;
         apply_metadata(&mut put, &saved.metadata);
         let mut with_mac = put.clone();
@@ -130,9 +132,12 @@ impl Planner<'_> {
             public_ips.push(self.create_public_ip(target.instance, target.instance.name(), target.zone)?);
         }
         let list = |all: &[Urn]| (!all.is_empty()).then(|| Vec::from_iter(all.iter().map(absolute)));
-        Ok(
-            json!({ "subnetRef": absolute(subnet), "securityGroupRefs": list(groups), "publicIpRefs": list(&public_ips) }),
-        )
+        Ok(json!({
+            "subnetRef": absolute(subnet),
+            "addresses": requested_addresses(target.options),
+            "securityGroupRefs": list(groups),
+            "publicIpRefs": list(&public_ips),
+        }))
     }
 
     /// Uses the original NIC if a plain deletion of its instance left it, and it is no more exposed than it was.
@@ -168,6 +173,18 @@ impl Planner<'_> {
         if network.name() != DEFAULT_NETWORK {
             automatic.internet.clone_from(&saved.internet);
         }
+        if let Some(name) = &saved.provider_network {
+            match self.state().granted_network(name, network.tenant()) {
+                Some(provider) => {
+                    let layout = NetworkLayout { subnet: automatic.subnet, ..NetworkLayout::bridged(&network, provider) };
+                    return self.complete_network(&network, &layout, Some(&workspace));
+                }
+                None => self.warn(message!(
+                    "workflow.provider-network-gone",
+                    "{network} is not connected to the site, because provider network {name} is no longer offered to this tenant"
+                )),
+            }
+        }
         let (cidr, subnet_cidr) = (saved.network_cidr.clone(), saved.subnet_cidr.clone());
         let original = NetworkLayout { cidr, subnet_cidr, ..automatic.clone() };
         self.attempt(|planner| planner.complete_network(&network, &original, Some(&workspace)))
@@ -177,11 +194,13 @@ impl Planner<'_> {
     /// Returns the addresses to request: each original one if it is free, or else the wildcard for any address of its family.
     fn free_addresses(&self, subnet: &Urn, originals: &[IpAddr]) -> Vec<IpAddr> {
         let blocks = self.state().get(subnet).map(|subnet| subnet.blocks()).unwrap_or_default();
+        let provider = subnet.parent().and_then(|network| self.state().bridged_to(&network));
+        let scope = AddressScopes::of(subnet, provider.map(|provider| provider.name)).addresses;
         let request = |address: &IpAddr| {
             let (version, number) = number_of(*address);
             let block = blocks.iter().find(|block| block.version == version)?;
             let holder =
-                self.state().claims.holder(&ClaimSpace::Subnet(subnet.clone(), version), number, number);
+                self.state().claims.holder(&ClaimSpace::Subnet(scope.clone(), version), number, number);
             let is_free = block.first < number && number < block.last() && holder.is_none();
             Some(if is_free { *address } else { address_of(version, 0) })
         };
