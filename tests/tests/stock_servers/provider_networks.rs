@@ -81,5 +81,5 @@ pub(super) async fn check(servers: &StockServers) {
 /// Asserts that the site can ping the guest, as the default group allows, but cannot fetch its page.
 fn assert_filtered(servers: &StockServers) {
     wait_on(servers, 2, &format!("{AT_SITE} ping -c 1 -W 5 {GUEST}"));
-    servers.on(2, &format!("if {AT_SITE} nc -w 10 {GUEST} 80 </dev/null; then false; fi; {AT_SITE} nc -w 60 {GUEST} 22 </dev/null"));
+    servers.on(2, &format!("if {AT_SITE} nc -w 10 {GUEST} 80 </dev/null; then false; fi; {AT_SITE} nc -w 60 {GUEST} 22 </dev/null >/dev/null"));
 }

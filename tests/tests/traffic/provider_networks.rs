@@ -132,7 +132,7 @@ async fn an_imported_guest_keeps_its_lease_through_a_migration_and_a_reboot() {
     let _dhcp = Daemon::spawn("dnsmasq", dhcp, &dir.join("dnsmasq.log")).expect("it starts");
     site.connect(1, 1).await;
     site.expect("operator", "host check", false, "The interface br0 does not exist");
-    site.expect("operator", "status", false, "Provider network office is not available on all its hosts");
+    site.expect("operator", "status", true, "Provider network office is not available on all its hosts");
 
     std::fs::write(
         dir.join("100.conf"),
@@ -203,8 +203,8 @@ async fn cloud_init_configures_static_addresses() {
     for address in ADDRESSES {
         site.outside(&format!("busybox ping -c 1 -w 20 {address}"));
     }
-    let (_, routes) = site.cli("alice", "ssh web -l debian -i id -- ip route; ip -6 route; cat /etc/resolv.conf /run/systemd/resolve/resolv.conf");
-    for expected in ["default via 192.0.2.1 ", "default via 2001:db8:20::1 ", "nameserver 192.0.2.1"] {
+    let (_, routes) = site.cli("alice", "ssh web -l debian -i id -- ip route; ip route get 2001:db8:99::1; cat /etc/resolv.conf /run/systemd/resolve/resolv.conf");
+    for expected in ["default via 192.0.2.1 ", "via 2001:db8:20::1 ", "nameserver 192.0.2.1"] {
         assert!(routes.contains(expected), "{routes}");
     }
 }

@@ -61,9 +61,8 @@ struct DhcpOverrides {
 
 #[derive(Serialize)]
 struct Route {
-    to: String,
+    to: &'static str,
     via: IpAddr,
-    metric: usize,
 }
 
 #[derive(Serialize)]
@@ -74,8 +73,7 @@ struct NameServers {
 impl NetworkConfig {
     pub(super) fn from_nics(nics: &[SeedNic]) -> NetworkConfig {
         let ethernet = |(number, nic): (usize, &SeedNic)| {
-            let metric = 100 * (number + 1);
-            let overrides = DhcpOverrides { route_metric: metric, use_domains: true };
+            let overrides = DhcpOverrides { route_metric: 100 * (number + 1), use_domains: true };
             let addressing = match &nic.fixed {
                 None => Addressing::Dhcp {
                     dhcp4: nic.ipv4,
@@ -89,10 +87,9 @@ impl NetworkConfig {
                         .iter()
                         .map(|(address, length)| format!("{address}/{length}"))
                         .collect(),
-                    routes: fixed
-                        .gateways
-                        .iter()
-                        .map(|via| Route { to: format!("{}/0", any_like(*via)), via: *via, metric })
+                    routes: default_gateways(&nics[..number], fixed)
+                        .into_iter()
+                        .flat_map(default_routes)
                         .collect(),
                     nameservers: NameServers { addresses: fixed.resolvers.clone() },
                     accept_ra: false,
@@ -104,12 +101,37 @@ impl NetworkConfig {
     }
 }
 
+/// Returns an interface's gateways for the IP versions that no `earlier` interface has a route for. Metrics cannot order static routes,
+/// because cloud-init 22 drops them.
+fn default_gateways(earlier: &[SeedNic], fixed: &StaticAddresses) -> Vec<IpAddr> {
+    let has_route = |nic: &SeedNic, is_ipv4: bool| match &nic.fixed {
+        Some(other) => other.gateways.iter().any(|gateway| gateway.is_ipv4() == is_ipv4),
+        None if is_ipv4 => nic.ipv4,
+        None => nic.ipv6,
+    };
+    fixed
+        .gateways
+        .iter()
+        .copied()
+        .filter(|own| !earlier.iter().any(|nic| has_route(nic, own.is_ipv4())))
+        .collect()
+}
+
+/// Returns the routes that send everything to a gateway. IPv6 needs two halves, because cloud-init turns `::/0` into `::/64`.
+fn default_routes(via: IpAddr) -> Vec<Route> {
+    let blocks: &[&str] = if via.is_ipv4() { &["0.0.0.0/0"] } else { &["::/1", "8000::/1"] };
+    blocks.iter().map(|to| Route { to, via }).collect()
+}
+
 /// Returns OpenStack's `network_data.json`; `None` if all interfaces use DHCP, as the readers of a config drive do by default.
 pub(super) fn network_data(nics: &[SeedNic]) -> Option<Value> {
     let (mut links, mut networks, mut services) = (Vec::new(), Vec::new(), Vec::new());
     for (number, nic) in nics.iter().enumerate() {
         let link = format!("nic{number}");
-        let mut own = nic.fixed.as_ref().map_or_else(|| dhcp_networks(nic), static_networks);
+        let mut own = nic
+            .fixed
+            .as_ref()
+            .map_or_else(|| dhcp_networks(nic), |fixed| static_networks(&nics[..number], fixed));
         for (position, network) in own.iter_mut().enumerate() {
             (network["id"], network["link"]) = (json!(format!("{link}-{position}")), json!(link));
         }
@@ -128,8 +150,8 @@ fn dhcp_networks(nic: &SeedNic) -> Vec<Value> {
     kinds.into_iter().flatten().map(|kind| json!({ "type": kind })).collect()
 }
 
-fn static_networks(fixed: &StaticAddresses) -> Vec<Value> {
-    let mut gateways = fixed.gateways.clone();
+fn static_networks(earlier: &[SeedNic], fixed: &StaticAddresses) -> Vec<Value> {
+    let mut gateways = default_gateways(earlier, fixed);
     let network = |&(address, length): &(IpAddr, u8)| {
         // Only the first address of each IP version gets the default route.
         let (gateway, any) =

@@ -218,14 +218,14 @@ fn static_addresses_are_in_both_formats() {
         addresses: [("192.0.2.7", 24), ("192.0.2.8", 24), ("2001:db8::7", 64)]
             .map(|(own, length)| (own.parse().unwrap(), length))
             .into(),
-        gateways: vec!["192.0.2.1".parse().unwrap()],
+        gateways: ["192.0.2.1", "2001:db8::1"].map(|own| own.parse().unwrap()).into(),
         resolvers: vec!["192.0.2.53".parse().unwrap()],
     };
     let nic = |last, fixed| SeedNic { mac: Mac([2, 0, 0, 0, 0, last]), ipv4: true, ipv6: false, fixed };
     let nics = [nic(1, None), nic(2, Some(fixed))];
     let expected = serde_json::json!({
         "match": {"macaddress": "02:00:00:00:00:02"}, "addresses": ["192.0.2.7/24", "192.0.2.8/24", "2001:db8::7/64"], "accept-ra": false,
-        "routes": [{"to": "0.0.0.0/0", "via": "192.0.2.1", "metric": 200}], "nameservers": {"addresses": ["192.0.2.53"]},
+        "routes": [{"to": "::/1", "via": "2001:db8::1"}, {"to": "8000::/1", "via": "2001:db8::1"}], "nameservers": {"addresses": ["192.0.2.53"]},
     });
     assert_eq!(serde_json::json!(network::NetworkConfig::from_nics(&nics))["ethernets"]["nic1"], expected);
 
@@ -236,9 +236,9 @@ fn static_addresses_are_in_both_formats() {
     };
     let expected = [
         r#""nic0" "ipv4_dhcp" null null"#,
-        r#""nic1" "ipv4" "255.255.255.0" "192.0.2.1""#,
         r#""nic1" "ipv4" "255.255.255.0" null"#,
-        r#""nic1" "ipv6" "ffff:ffff:ffff:ffff::" null"#,
+        r#""nic1" "ipv4" "255.255.255.0" null"#,
+        r#""nic1" "ipv6" "ffff:ffff:ffff:ffff::" "2001:db8::1""#,
     ];
     assert_eq!(Vec::from_iter(data["networks"].as_array().unwrap().iter().map(summary)), expected);
 }
