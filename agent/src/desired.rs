@@ -14,10 +14,12 @@ pub mod migration;
 pub mod network;
 mod seed;
 mod tpm;
+mod upload;
 pub mod wire;
 
 pub use seed::{Seed, SeedNic, StaticAddresses};
 pub use tpm::VolumeTpm;
+pub use upload::Upload;
 
 /// Position of a desired state in the order of states: see [`Stamp::supersedes`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -227,6 +229,9 @@ pub struct Volume {
     /// The TPM of the system on the volume.
     #[serde(default, skip_serializing_if = "VolumeTpm::is_default")]
     pub tpm: VolumeTpm,
+    /// The upload from which the volume gets, or got, its data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upload: Option<Upload>,
     /// The request that last changed the volume, for logs; `None` if the controller omits it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_id: Option<Uuid>,

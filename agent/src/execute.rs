@@ -4,6 +4,7 @@
 //! open is never deleted.
 
 use crate::admission::Admission;
+use crate::desired::Upload;
 use crate::disk::{DiskError, Disks, VolumeOrigin};
 use crate::gpus::{GpuShortage, Gpus};
 use crate::keys::VolumeKeys;
@@ -11,6 +12,7 @@ use crate::ledger::{Ledger, LedgerError, LedgerSnapshot};
 use crate::networks::{NetworkError, Networks};
 use crate::plan::Action;
 use crate::services::ServiceStates;
+use crate::uploads::{UploadError, Uploads, VolumeUpload};
 use crate::vm::{Guest, Hypervisor, HypervisorError};
 use crate::world::{HostContext, ObservedHost};
 use parking_lot::{Mutex, MutexGuard};
@@ -37,6 +39,7 @@ pub struct SharedLedger {
     ledger: Arc<Mutex<Ledger>>,
     keys: VolumeKeys,
     services: ServiceStates,
+    uploads: Uploads,
     gpus: Gpus,
     admission: Admission,
 }
@@ -48,6 +51,7 @@ impl SharedLedger {
             ledger: Arc::new(Mutex::new(ledger)),
             keys: VolumeKeys::default(),
             services: ServiceStates::default(),
+            uploads: Uploads::default(),
             gpus: Gpus::default(),
             admission: Admission::default(),
         }
@@ -83,6 +87,11 @@ impl SharedLedger {
     /// Returns the observed state of the managed services, which is never persisted either.
     pub fn services(&self) -> &ServiceStates {
         &self.services
+    }
+
+    /// Returns the uploads into volumes that are under way.
+    pub fn uploads(&self) -> &Uploads {
+        &self.uploads
     }
 
     /// Takes the lock. Any partial change left by a panic is corrected by the ledger's files.
@@ -134,6 +143,9 @@ pub enum ActionError {
     /// The volume is encrypted, and no controller has sent its key since the agent started.
     #[error("no controller has sent the key of volume {0} yet")]
     KeyMissing(Uuid),
+    /// An uploaded volume could not be read.
+    #[error(transparent)]
+    Upload(#[from] UploadError),
     /// Freezing or thawing a guest failed.
     #[error(transparent)]
     Quiesce(#[from] QuiesceError),
@@ -169,6 +181,12 @@ impl Executor {
         world.missing_keys = missing.collect();
         world.silent = self.networks.as_deref().map(Networks::silent).unwrap_or_default();
         world.services = self.ledger.services().all();
+        // A volume that is no longer being verified may change.
+        self.ledger.uploads().retain(|uid| {
+            let record = ledger.volumes.get(&uid);
+            record.map_or(!full_scan, |record| matches!(record.volume.upload, Some(Upload::Verifying(_))))
+        });
+        world.checksums = self.ledger.uploads().checksums();
         world.gpus = self.ledger.gpus().report();
         world.starts_blocked = !self.ledger.admission().state().allows_starts();
         (world, error)
@@ -201,6 +219,16 @@ impl Executor {
             Action::RestoreBackup { volume, size_bytes } => {
                 let origin = VolumeOrigin::Backup { keeps_tpm: self.keeps_tpm(*volume) };
                 self.create_volume(*volume, *size_bytes, origin)?;
+            }
+            Action::VerifyUpload { volume, checksum } => {
+                let driver = self.disks.volume(*volume)?;
+                VolumeUpload {
+                    ledger: &self.ledger,
+                    data: &self.host.data,
+                    volume: *volume,
+                    driver: &*driver,
+                }
+                .verify(checksum)?;
             }
             Action::MergeOverlay { volume, guest } => self.merge_overlay(*volume, *guest)?,
             Action::Thaw(uid) => self.thaw(*uid)?,

@@ -223,6 +223,11 @@ impl DataDir {
         self.root.join(format!("download-{index}.sock"))
     }
 
+    /// Returns the NBD socket for one of the concurrent uploads.
+    pub fn upload_socket(&self, index: usize) -> PathBuf {
+        self.root.join(format!("upload-{index}.sock"))
+    }
+
     /// Returns the quarantine directory.
     pub fn quarantine_dir(&self) -> PathBuf {
         self.root.join("quarantine")

@@ -37,5 +37,6 @@ pub mod services;
 pub mod session;
 pub mod stop;
 pub mod telemetry;
+pub mod uploads;
 pub mod vm;
 pub mod world;

@@ -194,7 +194,13 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         directories: arguments.pools,
         ceph: ceph.clone(),
     };
-    let consoles = Consoles::new(volumes.clone(), hypervisor.clone(), controllers.clone(), networks.clone());
+    let consoles = Consoles::new(
+        volumes.clone(),
+        ledger.clone(),
+        hypervisor.clone(),
+        controllers.clone(),
+        networks.clone(),
+    );
     let source = ImageSource::new(controllers.clone(), stop.clone());
     let backups = Backups::new(
         controllers.clone(),

@@ -119,7 +119,8 @@ pub fn scan_and_execute(
     let describe = |(uid, found): (Uuid, OrphanScan)| {
         // The controllers adopt only an orphan whose last desired state they get.
         let is_usable = !ledger.is_partly_mirrored(uid);
-        let volume = ledger.volumes.get(&uid).filter(|_| is_usable);
+        // An adopted volume would pass for complete.
+        let volume = ledger.volumes.get(&uid).filter(|record| is_usable && !record.volume.is_incomplete());
         let instance = ledger.instances.get(&uid).filter(|_| is_usable);
         let warning = (!is_usable).then(|| PARTLY_MIRRORED.to_owned());
         wire::Orphan {

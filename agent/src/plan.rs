@@ -9,6 +9,7 @@
 //!                    MergeOverlay                          a migration has left one; before anything else uses the file
 //!                    GrowVolume or GrowRunning             too small; a guest that has it open sees the new size at once
 //!                    RestoreVolume                         a rollback is requested, and no guest has it open
+//!                    VerifyUpload                          all blocks of its upload have arrived
 //!                    DropSnapshot, TakeSnapshot            its snapshots differ from the desired ones
 //!                    CaptureVolume, then SendCapture       an image is requested, and no guest runs on it
 //!           ABSENT   DeleteVolume                          no domain may use it
@@ -141,6 +142,13 @@ pub enum Action {
         volume: Uuid,
         /// Size of the disk a guest sees.
         size_bytes: u64,
+    },
+    /// Reads an uploaded volume, to compare it with a checksum.
+    VerifyUpload {
+        /// The volume's uid.
+        volume: Uuid,
+        /// The checksum that it should have.
+        checksum: String,
     },
     /// Takes a snapshot of several volumes at a single point in time.
     TakeSnapshot {
@@ -283,6 +291,7 @@ impl Action {
             Self::CopySnapshot { .. } => "copy snapshot",
             Self::CopyUpload { .. } => "copy upload",
             Self::RestoreBackup { .. } => "restore backup",
+            Self::VerifyUpload { .. } => "verify upload",
             Self::TakeSnapshot { .. } => "take snapshot",
             Self::Thaw(_) => "thaw",
             Self::DropSnapshot { .. } => "drop snapshot",
@@ -396,6 +405,10 @@ pub enum Obstacle {
     VolumeLost,
     /// The volume's file has a different base image than desired.
     VolumeMismatch,
+    /// The uploaded volume has this checksum, which is not the expected one.
+    UploadMismatch(String),
+    /// The controllers do not know that the upload was completed with this checksum.
+    UploadForgotten(String),
     /// The volume is larger than desired; data would be lost.
     ShrinkRefused,
     /// A domain uses the volume that should go.

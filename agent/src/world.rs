@@ -31,6 +31,8 @@ pub struct ObservedHost {
     pub overlays: BTreeSet<Uuid>,
     /// Encrypted volumes whose key has not arrived yet.
     pub missing_keys: BTreeSet<Uuid>,
+    /// The checksums of the uploaded volumes that have been read for their verification.
+    pub checksums: BTreeMap<Uuid, rempart_block_stream::Checksum>,
     /// Complete copies of volumes, and the images they are for.
     pub captures: BTreeMap<Uuid, BTreeSet<Uuid>>,
     /// CDs, and the base images of volumes that have no file yet.

@@ -71,6 +71,7 @@ pub mod tenancy;
 mod timestamp;
 pub mod tpm;
 pub mod trace;
+pub mod upload;
 mod urn;
 pub mod user;
 pub mod workflow;

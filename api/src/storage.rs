@@ -109,6 +109,9 @@ pub struct VolumeStatus {
     /// Whether a TPM belongs to the volume, because a Windows instance has booted from it or from its source.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub tpm: bool,
+    /// The upload that streams, or streamed, into the volume.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub upload: Option<crate::upload::VolumeUpload>,
 }
 
 /// Request body of `POST /providers/rempart.storage/v1/{path of the block storage}/unlock`. `Debug` omits the key.

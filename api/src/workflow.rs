@@ -16,6 +16,7 @@ use crate::cd::{AttachCd, EjectCd};
 use crate::inference::ApiKey;
 use crate::message::MessageId;
 use crate::rescue::{Rescue, Unrescue};
+use crate::upload::UploadCheckpoint;
 use crate::{Kind, StringMap, Urn};
 use declare::workflows;
 
@@ -152,6 +153,10 @@ workflows! {
     Unrescue(Unrescue) {
         name: "unrescue", kinds: [Instance], since: 6, verb: "end the rescue of",
         summary: "Take an instance out of rescue mode",
+    }
+    CheckpointUpload(UploadCheckpoint) {
+        name: "checkpoint-upload", kinds: [BlockStorage], since: 6, verb: "record the upload of",
+        summary: "Record the progress of an upload into a volume, or its end",
     }
 }
 

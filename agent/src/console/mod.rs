@@ -7,13 +7,15 @@
 //!   guest's screen (a descriptor from libvirt) ───────┤
 //!   guest's SSH server (a connection in its network) ──┤
 //!   serial.log ── its tail ────────────────────────────┤
-//!   a disk in a snapshot ── as a qcow2 file ───────────┘
+//!   a disk in a snapshot ── as a qcow2 file ───────────┤
+//!   an incomplete volume <── the blocks of its upload ─┘
 //! ```
 //!
 //! Invariants: a guest is identified by its UUID; the only listeners are QEMU's sockets, in directories that other users cannot
 //! enter; a console blocks neither its guest nor the session. Out of scope: authorisation, which the leader does, and any change to
 //! a guest.
 
+mod blocks;
 mod disk;
 mod guest_watch;
 pub(crate) mod log;
@@ -22,11 +24,13 @@ mod serial;
 
 use crate::disk::uefi_variables;
 use crate::disk::volumes::Volumes;
+use crate::execute::SharedLedger;
 use crate::identity::Controllers;
 use crate::layout::DataDir;
 use crate::networks::{HTTP_PORT, NetworkError, Networks};
 use crate::stop::StopSignal;
 use crate::vm::Hypervisor;
+use bytes::Bytes;
 use disk::{DiskDownloads, DiskStream};
 use guest_watch::GuestWatch;
 use rempart_proto::agent::v1::{ConsoleKind, OpenConsole};
@@ -41,6 +45,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpStream, UnixStream, tcp};
 use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use uuid::Uuid;
@@ -63,6 +68,8 @@ pub struct Consoles {
     controllers: Controllers,
     serials: SerialPorts,
     disks: DiskDownloads,
+    volumes: Volumes,
+    ledger: SharedLedger,
     networks: Option<Arc<Networks>>,
     permits: Arc<Semaphore>,
 }
@@ -75,6 +82,8 @@ enum ConsoleOutput {
     /// The bytes that remain to be sent.
     Log(Vec<u8>),
     Disk(DiskStream),
+    /// The result of writing blocks.
+    Blocks(JoinHandle<Close>),
 }
 
 /// Destination of a console's input.
@@ -82,6 +91,7 @@ enum ConsoleInput {
     Serial(SerialInput),
     Screen(OwnedWriteHalf),
     Tcp(tcp::OwnedWriteHalf),
+    Blocks(mpsc::Sender<Bytes>),
     None,
 }
 
@@ -89,14 +99,15 @@ impl Consoles {
     /// Creates the console server for the guests and `volumes` of this host.
     pub fn new(
         volumes: Volumes,
+        ledger: SharedLedger,
         hypervisor: Arc<dyn Hypervisor>,
         controllers: Controllers,
         networks: Option<Arc<Networks>>,
     ) -> Self {
         let data = volumes.data.clone();
-        let (serials, disks) = (SerialPorts::new(data.clone()), DiskDownloads::new(volumes));
+        let (serials, disks) = (SerialPorts::new(data.clone()), DiskDownloads::new(volumes.clone()));
         let places = Arc::new(Semaphore::new(MAX_CONSOLES));
-        Self { data, hypervisor, controllers, serials, disks, networks, permits: places }
+        Self { data, hypervisor, controllers, serials, disks, volumes, ledger, networks, permits: places }
     }
 
     /// Opens the console that the leader requested, in the background.
@@ -104,10 +115,10 @@ impl Consoles {
         let consoles = self.clone();
         tokio::spawn(async move {
             let instance = request.instance_uid.clone();
-            let is_disk = request.kind() == ConsoleKind::Disk;
+            let is_disk = matches!(request.kind(), ConsoleKind::Disk | ConsoleKind::Blocks);
             match consoles.serve(request).await {
-                // A disk is downloaded in many parts, so log quietly.
-                Ok(why) if is_disk => tracing::debug!(why = why.detail, "disk range sent"),
+                // A disk is transferred in many parts, so log quietly.
+                Ok(why) if is_disk => tracing::debug!(why = why.detail, "disk range transferred"),
                 Ok(why) => {
                     tracing::info!(instance, reason = ?why.reason(), why = why.detail, "console ended")
                 }
@@ -175,6 +186,11 @@ impl Consoles {
             };
             return Ok((output, ConsoleInput::None));
         }
+        if request.kind() == ConsoleKind::Blocks {
+            let (frames, result) =
+                blocks::open(self.ledger.clone(), self.volumes.clone(), request.blocks.as_ref())?;
+            return Ok((ConsoleOutput::Blocks(result), ConsoleInput::Blocks(frames)));
+        }
         let off = || close(Reason::GuestOff, "the instance is off; start it first");
         let guest = Uuid::parse_str(&request.instance_uid)
             .map_err(|_| close(Reason::Failed, "the instance ID is not a valid UUID"))?;
@@ -238,7 +254,7 @@ impl Consoles {
                 })?;
                 Ok((ConsoleOutput::Log(encoded.into_bytes()), ConsoleInput::None))
             }
-            ConsoleKind::Disk | ConsoleKind::TpmState | ConsoleKind::Unspecified => {
+            ConsoleKind::Disk | ConsoleKind::TpmState | ConsoleKind::Blocks | ConsoleKind::Unspecified => {
                 Err(close(Reason::Failed, "the instance's host does not support this type of console"))
             }
         }
@@ -254,13 +270,13 @@ async fn relay(
     incoming: tonic::Streaming<Frame>,
 ) -> Close {
     let window_bytes = match &output {
-        ConsoleOutput::Disk(_) => console::DISK_WINDOW_BYTES,
+        ConsoleOutput::Disk(_) | ConsoleOutput::Blocks(_) => console::DISK_WINDOW_BYTES,
         _ => console::WINDOW_BYTES,
     };
     let (sender, mut receiver, read_loop) = console::endpoint_with_window(window_bytes, outgoing, incoming);
     let mut typing = tokio::spawn(async move {
         while let Some(bytes) = receiver.next().await {
-            if !input.take(&bytes).await {
+            if !input.take(bytes).await {
                 return;
             }
         }
@@ -277,6 +293,9 @@ async fn relay(
                 close(Reason::Done, "the guest closed the connection")
             }
             ConsoleOutput::Disk(reading) => reading.end(),
+            ConsoleOutput::Blocks(result) => {
+                result.await.unwrap_or_else(|_| close(Reason::Failed, "the host failed to write the blocks"))
+            }
             _ => close(Reason::GuestOff, "the instance was stopped, restarted or moved to another host"),
         }
     };
@@ -320,6 +339,7 @@ impl ConsoleOutput {
                 () = guest.ended() => None,
             },
             Self::Disk(reading) => reading.next().await,
+            Self::Blocks(_) => None,
             Self::Log(rest) if rest.is_empty() => None,
             Self::Log(rest) => Some(std::mem::take(rest)),
         }
@@ -339,11 +359,12 @@ async fn chunk(from: &mut (impl AsyncRead + Unpin)) -> Option<Vec<u8>> {
 
 impl ConsoleInput {
     /// Writes input to the guest. Returns false if the guest accepts no more.
-    async fn take(&mut self, bytes: &[u8]) -> bool {
+    async fn take(&mut self, bytes: Bytes) -> bool {
         match self {
             Self::Serial(input) => input.send(bytes.to_vec()).await,
-            Self::Screen(to_guest) => to_guest.write_all(bytes).await.is_ok(),
-            Self::Tcp(to_guest) => to_guest.write_all(bytes).await.is_ok(),
+            Self::Screen(to_guest) => to_guest.write_all(&bytes).await.is_ok(),
+            Self::Tcp(to_guest) => to_guest.write_all(&bytes).await.is_ok(),
+            Self::Blocks(frames) => frames.send(bytes).await.is_ok(),
             Self::None => true,
         }
     }

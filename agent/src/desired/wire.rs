@@ -231,6 +231,7 @@ fn volume(message: wire::Volume) -> Result<Volume, String> {
         copied_from: message.copied_from.map(copy_source).transpose()?,
         from_backup: message.from_backup,
         tpm: message.tpm.unwrap_or_default().into(),
+        upload: message.upload.map(Into::into),
         pool: message
             .pool
             .map(|pool| uid(&pool.id).map(|id| VolumePool { name: pool.name, id, made: pool.made }))

@@ -4,7 +4,7 @@
 //! killed leaves them marked as inconsistent, and they can then only be removed.
 
 use super::DiskError;
-use super::nbd::NbdExport;
+use super::nbd;
 use super::tool_image::ToolImage;
 use super::volume::{self, ToolLimits};
 use super::volume_path::VolumePath;
@@ -105,6 +105,6 @@ impl DirtyBitmaps for FileBitmaps<'_> {
     fn dirty_ranges(&self, name: &str) -> io::Result<Vec<Range<u64>>> {
         // A qemu-nbd that outlives this agent must not keep the image lock. Sharing is safe: a writer marks the bitmap as inconsistent.
         let image = ToolImage::qcow2(self.file).with_options(",read-only=on,force-share=on");
-        NbdExport::dirty_ranges(&image, name, &self.socket)
+        nbd::dirty_ranges(&image, name, &self.socket)
     }
 }

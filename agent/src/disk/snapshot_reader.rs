@@ -1,7 +1,8 @@
 //! Reads a snapshot of any driver, for backups and downloads. A running guest may have the volume open.
 
 use super::driver::VolumeDriver;
-use super::nbd::NbdExport;
+use super::nbd;
+use rempart_nbd::NbdExport;
 use rempart_vault::{Generation, SourceDisk};
 use std::io;
 use std::ops::Range;
@@ -29,7 +30,7 @@ impl SnapshotReader {
     pub(crate) fn open(driver: Box<dyn VolumeDriver>, snapshot: Uuid, socket: &Path) -> io::Result<Self> {
         let view = driver.open_snapshot(snapshot).map_err(io::Error::other)?;
         // The reader bypasses the image lock, and fails if it meets a list of bitmaps that the file's writer is just moving.
-        let open = || NbdExport::open(&view.image, socket);
+        let open = || nbd::open(&view.image, socket);
         let export = open().or_else(|error| if driver.bitmaps().is_some() { open() } else { Err(error) })?;
         if export.size_bytes() < view.size_bytes {
             return Err(io::Error::other("the volume was rolled back while its snapshot was being opened"));

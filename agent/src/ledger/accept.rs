@@ -94,6 +94,12 @@ impl Ledger {
         let restored = held.and_then(|held| held.restored);
         // The controllers may not have heard of the TPM yet, or may have been restored from an earlier backup.
         volume.tpm.exists |= held.is_some_and(|held| held.volume.tpm.exists);
+        // More blocks would overwrite what a guest has written since.
+        if let Some(checksum) =
+            held.and_then(|held| held.volume.uploaded()).filter(|_| volume.is_incomplete())
+        {
+            volume.upload = Some(crate::desired::Upload::Forgotten(checksum.to_owned()));
+        }
         let offered = VolumeRecord { stamp: stamp.clone(), listed: true, restored, volume };
         match held {
             Some(held) if offered.order() < held.order() => OfferedObject::Outdated,

@@ -415,3 +415,19 @@ fn acknowledged_removal_is_closed_unless_desired_again() {
     ledger.accept(message(absent)).unwrap();
     assert!(ledger.snapshot().closed.is_empty());
 }
+
+#[test]
+fn completed_upload_is_never_reopened() {
+    let (_directory, mut ledger) = opened();
+    for (generation, complete) in [(10, true), (11, false), (12, false)] {
+        let upload = rempart_proto::agent::v1::Upload {
+            checksum: if complete { "a".repeat(32) } else { String::new() },
+            complete,
+        };
+        let change = |desired: &mut Desired| {
+            (desired.volumes[0].generation, desired.volumes[0].upload) = (generation, Some(upload.into()))
+        };
+        ledger.accept(message(change)).unwrap();
+        assert_eq!(ledger.snapshot().volumes[&VOLUME].volume.uploaded(), Some(&*"a".repeat(32)));
+    }
+}

@@ -51,6 +51,10 @@ fn present(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&D
     let is_attached =
         |volume: &Uuid| running && domain.is_some_and(|domain| domain.attached.disks.contains_key(volume));
     let is_available = |volume: &Uuid| {
+        // The controllers never ask for this, but a start may overtake the news that the volume is complete.
+        if (running || record.instance.power.on) && volume::is_incomplete(input, *volume) {
+            return false;
+        }
         if is_attached(volume) { volume::is_usable(input, *volume) } else { volume::is_ready(input, *volume) }
     };
     let mut waiting: Vec<Uuid> = record.instance.volumes().filter(|volume| !is_available(volume)).collect();

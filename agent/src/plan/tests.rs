@@ -14,6 +14,7 @@ mod crash;
 mod nics;
 mod rebuild;
 mod rules;
+mod uploads;
 
 pub(crate) const VOLUME: Uuid = Uuid::from_u128(0xa);
 pub(crate) const INSTANCE: Uuid = Uuid::from_u128(0xb);
@@ -30,6 +31,7 @@ pub(crate) fn blob() -> Blob {
 
 pub(crate) fn volume() -> Volume {
     Volume {
+        upload: None,
         tpm: Default::default(),
         uid: VOLUME,
         generation: 1,
@@ -299,6 +301,10 @@ impl Fixture {
                 assert!(wanted, "fetched over {before:?}");
             }
             Action::MergeOverlay { volume, .. } => assert!(self.world.overlays.remove(volume), "no overlay"),
+            // Every volume here is empty.
+            Action::VerifyUpload { volume, .. } => {
+                _ = self.world.checksums.insert(*volume, Default::default())
+            }
             Action::VerifyBase(blob) => _ = self.world.images.insert(blob.clone(), ImageState::Verified),
             Action::CreateVolume { volume, size_bytes, base } => {
                 let base = base.as_ref().map(|blob| {

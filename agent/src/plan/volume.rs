@@ -1,7 +1,7 @@
 //! Plans the steps of one volume.
 
 use super::{Action, Claim, ObjectPlan, Obstacle, PlanInput, Progress, snapshot};
-use crate::desired::{Object, Presence, Restore, Volume};
+use crate::desired::{Object, Presence, Restore, Upload, Volume};
 use crate::disk::image::ImageState;
 use crate::disk::volume::VolumeMetadata;
 use crate::vm::Domain;
@@ -52,7 +52,9 @@ fn steps(input: PlanInput<'_>, volume: &Volume) -> ObjectPlan {
             ObjectPlan::blocked(Obstacle::VolumeUnreadable(why.clone()))
         }
         (Presence::Present, Some(VolumeState::Exists(file))) => match mismatch(input, volume, file) {
-            None => snapshot::plan(input, volume, file).unwrap_or_else(|| capture(input, volume)),
+            None => verify(input, volume)
+                .or_else(|| snapshot::plan(input, volume, file))
+                .unwrap_or_else(|| capture(input, volume)),
             Some(FileMismatch::ToRestore(desired)) => {
                 free_space(input, volume, file).unwrap_or_else(|| restore(input, volume.uid, file, desired))
             }
@@ -63,6 +65,28 @@ fn steps(input: PlanInput<'_>, volume: &Volume) -> ObjectPlan {
             Some(FileMismatch::Obstacle(obstacle)) => ObjectPlan::blocked(obstacle),
         },
     }
+}
+
+/// Plans the verification of an upload, unless the volume has matched its checksum. The controllers take a volume that is reported as
+/// present for verified.
+fn verify(input: PlanInput<'_>, volume: &Volume) -> Option<ObjectPlan> {
+    let expected = match volume.upload.as_ref()? {
+        Upload::Verifying(expected) => expected,
+        Upload::Forgotten(checksum) => {
+            return Some(ObjectPlan::blocked(Obstacle::UploadForgotten(checksum.clone())));
+        }
+        Upload::Open | Upload::Complete(_) => return None,
+    };
+    let Some(found) = input.world.checksums.get(&volume.uid).map(ToString::to_string) else {
+        let verify = Action::VerifyUpload { volume: volume.uid, checksum: expected.clone() };
+        return Some(ObjectPlan::new(vec![verify], [Claim::Volume(volume.uid)].into()));
+    };
+    (found != *expected).then(|| ObjectPlan::blocked(Obstacle::UploadMismatch(found)))
+}
+
+/// Returns whether the volume awaits the rest of its upload, or its verification.
+pub(super) fn is_incomplete(input: PlanInput<'_>, volume: Uuid) -> bool {
+    input.ledger.volumes.get(&volume).is_some_and(|record| record.volume.is_incomplete())
 }
 
 /// Plans the deletion of a snapshot ahead of a step that cannot succeed while the storage is full.

@@ -12,6 +12,8 @@ const CONCURRENT_OBJECTS: usize = 8;
 const CONCURRENT_FETCHES: usize = 2;
 /// Maximum number of concurrent restores from backups, which can take hours.
 const CONCURRENT_RESTORES: usize = 2;
+/// Maximum number of uploaded volumes that are read back concurrently, which can take as long.
+const CONCURRENT_VERIFICATIONS: usize = 2;
 /// Maximum number of guests with volumes in Ceph whose steps run concurrently. Each may block one of the five calls that libvirtd
 /// serves at a time.
 const CONCURRENT_CEPH_GUESTS: usize = 3;
@@ -21,6 +23,7 @@ pub(super) struct WorkerLanes {
     fetches: WorkerPool,
     /// Restores from backups and copies of encrypted uploads.
     restores: WorkerPool,
+    verifications: WorkerPool,
     ceph_volumes: WorkerPool,
     ceph_guests: WorkerPool,
 }
@@ -33,6 +36,7 @@ impl WorkerLanes {
             ordinary: pool(CONCURRENT_OBJECTS),
             fetches: pool(CONCURRENT_FETCHES),
             restores: pool(CONCURRENT_RESTORES),
+            verifications: pool(CONCURRENT_VERIFICATIONS),
             ceph_volumes: pool(CONCURRENT_OBJECTS),
             ceph_guests: pool(CONCURRENT_CEPH_GUESTS),
         }
@@ -44,6 +48,7 @@ impl WorkerLanes {
             sequence.steps.iter().flat_map(|steps| &steps.actions).find_map(|action| match action {
                 Action::FetchImage(_) => Some(&self.fetches),
                 Action::RestoreBackup { .. } | Action::CopyUpload { .. } => Some(&self.restores),
+                Action::VerifyUpload { .. } => Some(&self.verifications),
                 _ => None,
             });
         let in_ceph = |claim: &Claim| matches!(claim, Claim::Volume(uid) | Claim::Snapshots(uid) if world.in_ceph.contains_key(uid));
@@ -58,11 +63,12 @@ impl WorkerLanes {
 
     /// Discards queued sequences, and waits for the running ones to end.
     pub(super) async fn drain(&self) {
-        let Self { ordinary, fetches, restores, ceph_volumes, ceph_guests } = self;
+        let Self { ordinary, fetches, restores, verifications, ceph_volumes, ceph_guests } = self;
         tokio::join!(
             ordinary.drain(),
             fetches.drain(),
             restores.drain(),
+            verifications.drain(),
             ceph_volumes.drain(),
             ceph_guests.drain()
         );

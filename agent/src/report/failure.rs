@@ -49,6 +49,15 @@ pub fn of_obstacle(obstacle: &Obstacle) -> Failure {
             "The volume does not have the expected source. An operator must investigate.",
             "the volume's backing file is not the desired base image",
         ),
+        Obstacle::UploadMismatch(found) => failure(
+            "UploadMismatch",
+            "The volume does not match the checksum of its upload.",
+            format!("its checksum is {found}"),
+        ),
+        // The controllers take the checksum from the detail.
+        Obstacle::UploadForgotten(checksum) => {
+            failure("UploadForgotten", "The volume's upload is already complete.", checksum)
+        }
         Obstacle::ShrinkRefused => failure(
             "VolumeShrinkRefused",
             "The volume is larger than requested, and volumes never shrink.",
@@ -104,7 +113,9 @@ pub fn of_error(error: &ActionError) -> Failure {
             error,
         ),
         ActionError::HostRefused => failure("HostRevoked", "The host is out of service.", error),
-        ActionError::Ledger(_) => failure("StorageFailed", "A storage operation failed; retrying.", error),
+        ActionError::Ledger(_) | ActionError::Upload(_) => {
+            failure("StorageFailed", "A storage operation failed; retrying.", error)
+        }
         ActionError::Panicked(_) => failure("AgentFault", "An internal error occurred; retrying.", error),
     }
 }

@@ -56,6 +56,7 @@ pub(super) fn collect(sources: ReportSources<'_>) -> Option<wire::Everything> {
             // An unlisted record may be that of a pooled volume that has since passed to another host.
             epoch: record.filter(|record| record.listed).map_or(0, |record| record.volume.epoch),
             pool: record.and_then(|record| last_desired::volume(&record.volume).pool),
+            uploaded: record.and_then(|record| record.volume.uploaded()).unwrap_or_default().to_owned(),
             ..wire::Thing::default()
         }
     });

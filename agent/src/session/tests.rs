@@ -33,6 +33,7 @@ fn dial(host: &TestHost, agent: &TestAgent, controllers: &[&str]) -> JoinHandle<
         fencing: Fencing::new(data.clone()),
         consoles: Consoles::new(
             crate::disk::volumes::Volumes::new(data, agent.ledger.keys().clone()),
+            agent.ledger.clone(),
             host.hypervisor.clone(),
             controllers.clone(),
             None,

@@ -221,6 +221,7 @@ impl DesiredGuest {
     fn new(blob: &Blob) -> Self {
         let volume = |source: Option<Blob>| Volume {
             tpm: Default::default(),
+            upload: None,
             uid: Uuid::now_v7(),
             generation: 1,
             epoch: 1,

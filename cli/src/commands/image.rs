@@ -31,7 +31,9 @@ use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::{argument, output};
 pub(crate) use content::Content;
-pub(crate) use convert::{QemuImage, check_present, is_installed as has_qemu_img, qemu_options, truncated};
+pub(crate) use convert::{
+    QemuImage, check_present, has_qemu_nbd, is_installed as has_qemu_img, qemu_options, truncated,
+};
 pub(crate) use file::{
     DiskFile, FileFormat, SourceFile, sha256, sha256_of_parts, temporary_directory, temporary_file,
 };

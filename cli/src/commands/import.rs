@@ -13,6 +13,7 @@ mod images;
 mod preflight;
 mod routes;
 mod steps;
+mod stream;
 mod tenant;
 mod tpm;
 mod volume;

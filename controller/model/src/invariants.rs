@@ -310,6 +310,10 @@ impl State {
             instance.pending.is_none() || placed && !instance.power.on && !object.is_deleting(),
             "{urn}: a pending change does not wait for a stop"
         );
+        assert!(
+            !instance.is_meant_to_run() || self.incomplete_volumes(object).next().is_none(),
+            "{urn}: is meant to run with an incomplete volume"
+        );
         let Some(hardware) = instance.hardware.as_ref().filter(|_| placed) else { return };
         let attached: Vec<_> = self
             .strong_targets(object)

@@ -136,6 +136,6 @@ pub use storage::backups::{
     scheduled, volumes_without_backup,
 };
 pub use storage::snapshots::desired::DesiredSnapshot;
-pub use storage::volumes::desired::{DesiredVolume, ResourceOrigin};
+pub use storage::volumes::desired::{DesiredUpload, DesiredVolume, ResourceOrigin};
 pub use storage::volumes::tpm::invalid_tpm_state;
 pub use view::{SpecView, StatusView, View, ViewContext, ViewOptions, view, view_context, view_in};

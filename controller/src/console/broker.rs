@@ -77,7 +77,7 @@ pub(super) struct AgentStreams {
 #[derive(Clone)]
 pub(super) struct ConsoleSession {
     pub(super) caller: Caller,
-    /// The instance, or the snapshot that contains the disk.
+    /// The instance, the snapshot that contains the disk, or the volume that gets the blocks.
     pub(super) urn: Urn,
     pub(super) uid: Uuid,
 }
@@ -105,6 +105,7 @@ impl ConsoleBroker {
             What::UefiVariables(request) => self.guest_file(request, WireKind::UefiVariables).await,
             What::Disk(request) => self.disk(request, WireKind::Disk).await,
             What::TpmState(request) => self.disk(request, WireKind::TpmState).await,
+            What::Blocks(request) => self.blocks(request).await,
         }
     }
 
@@ -216,8 +217,8 @@ impl ConsoleBroker {
                 _ => ConsoleError::Unavailable(refused.detail.into()),
             });
         }
-        // Disk reads are not logged: a disk comes in many parts, and its snapshot is in the audit trail.
-        let is_logged = kind != WireKind::Disk;
+        // Disks are not logged: they come in many parts, and their snapshots and checkpoints are in the audit trail.
+        let is_logged = !matches!(kind, WireKind::Disk | WireKind::Blocks);
         if is_logged {
             tracing::info!(instance = %session.urn, subject = session.caller.subject, kind = ?kind, "console opened");
         }
@@ -296,7 +297,11 @@ impl ConsoleBroker {
         let is_deleted =
             |object: &Object| object.uid != session.uid || is_snapshot && object.deleted_at.is_some();
         if self.replica.state().get(&session.urn).is_none_or(|object| is_deleted(object)) {
-            let message = if is_snapshot { "the snapshot was deleted" } else { "the instance was deleted" };
+            let message = match session.urn.kind() {
+                Kind::Snapshot => "the snapshot was deleted",
+                Kind::BlockStorage => "the volume was deleted",
+                _ => "the instance was deleted",
+            };
             return Some(close(Reason::GuestOff, message));
         }
         match self.service.reauthorise(&session.caller, &required_call(&session.urn)) {
@@ -318,11 +323,13 @@ impl ConsoleBroker {
 }
 
 /// Returns the call whose permission is required: restart for a console, since its user can turn the instance off and on; snapshot
-/// creation for a snapshot's data.
+/// creation for a snapshot's data; a change of a volume for its blocks.
 pub(super) fn required_call(urn: &Urn) -> Call {
     let (urn, if_unmodified_since) = (urn.clone(), None);
     match urn.kind() {
-        Kind::Snapshot => Call::Put { urn, if_unmodified_since, body: Box::new(Body::placeholder()) },
+        Kind::Snapshot | Kind::BlockStorage => {
+            Call::Put { urn, if_unmodified_since, body: Box::new(Body::placeholder()) }
+        }
         _ => Call::Power { urn, if_unmodified_since, action: PowerAction::Restart },
     }
 }

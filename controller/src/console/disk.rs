@@ -205,7 +205,7 @@ fn find(state: &State, urn: &Urn, volume: &str) -> Result<(Uuid, SnapshotVolume,
     Ok((snapshot.uid, source.clone(), host))
 }
 
-fn host_unreachable() -> ConsoleError {
+pub(super) fn host_unreachable() -> ConsoleError {
     ConsoleError::Unavailable(
         "the volume's host is currently unreachable; no data is lost, try again later".into(),
     )

@@ -6,11 +6,12 @@
 //! ```
 //!
 //! Invariants: a console opens only with a token, once, within a minute, for one incarnation of one instance; tokens are never
-//! logged; consoles do not survive a leader change (the viewer requests a new one). Snapshot disks take the same path, without a
-//! token.
+//! logged; consoles do not survive a leader change (the viewer requests a new one). The disks of snapshots and the blocks of
+//! uploads take the same path, without a token.
 //!
 //! Deliberately absent: the WebSocket itself (`http::console`), and any interpretation of the bytes.
 
+mod blocks;
 mod broker;
 mod callbacks;
 mod disk;
@@ -41,6 +42,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use uuid::Uuid;
 
+pub use blocks::BlockSink;
 pub use broker::ConsoleStream;
 pub use disk::{DiskFile, DiskPart};
 pub use kind::ConsoleKind;

@@ -20,9 +20,9 @@ use rempart_api::hardware::{HardwareProfile, LeftoverHardware};
 use rempart_api::storage::{BlobFormat, BlobSpec, BootMode};
 use rempart_api::{Reference, Timestamp};
 use rempart_model::{
-    DesiredSnapshot, DesiredVolume, Failure, InstanceReport, InventoryItem, InventoryKind, MovedVolume,
-    ObjectReport, OffCause, OrphanAction, ResourceOrigin, SnapshotsReport, TakenSnapshot, VolumeReport,
-    is_epoch_of_a_move,
+    DesiredSnapshot, DesiredUpload, DesiredVolume, Failure, InstanceReport, InventoryItem, InventoryKind,
+    MovedVolume, ObjectReport, OffCause, OrphanAction, ResourceOrigin, SnapshotsReport, TakenSnapshot,
+    VolumeReport, is_epoch_of_a_move,
 };
 use rempart_proto::agent::v1 as proto;
 use tonic::Status;
@@ -278,6 +278,11 @@ pub(super) fn volume(volume: DesiredVolume, sealer: &Sealer) -> proto::Volume {
     let key = volume.encrypted.then(|| sealer.volume_key(volume.uid));
     proto::Volume {
         tpm: Some(tpm(&volume, sealer)),
+        upload: volume.upload.map(|upload| match upload {
+            DesiredUpload::Open => proto::Upload::default(),
+            DesiredUpload::Verifying(checksum) => proto::Upload { checksum, complete: false },
+            DesiredUpload::Complete(checksum) => proto::Upload { checksum, complete: true },
+        }),
         uid: volume.uid.to_string(),
         generation: volume.generation,
         epoch: volume.epoch,
@@ -425,6 +430,7 @@ pub(super) fn inventory(reported: &proto::Everything) -> Result<Vec<InventoryIte
                 going: item.going,
                 running: item.running,
                 off_cause: off_cause(item.off_cause()),
+                uploaded: Some(item.uploaded.clone()).filter(|checksum| checksum.len() == 32),
                 moved: is_epoch_of_a_move(item.epoch)
                     .then(|| MovedVolume { pool: item.pool.as_ref().map(volume_pool) }),
             }

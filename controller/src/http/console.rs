@@ -310,7 +310,7 @@ fn close_reason(closed: Result<Close, tokio::task::JoinError>) -> (CloseCode, St
         Reason::LeaderChanged => CloseCode::LeaderChanged,
         Reason::Revoked => CloseCode::Revoked,
         Reason::HostLost => CloseCode::HostLost,
-        Reason::Failed | Reason::Busy | Reason::Unspecified => CloseCode::Internal,
+        Reason::Failed | Reason::Invalid | Reason::Busy | Reason::Unspecified => CloseCode::Internal,
     };
     (code, why.detail)
 }

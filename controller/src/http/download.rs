@@ -124,7 +124,7 @@ pub(super) async fn read_file(context: RequestContext, mut request: HttpRequest)
     answer.body(Body::from_stream(file.bytes(part))).map_err(|_| ApiError::internal())
 }
 
-fn check_names(names: &[&str]) -> Result<(), ApiError> {
+pub(super) fn check_names(names: &[&str]) -> Result<(), ApiError> {
     names.iter().try_for_each(|name| {
         rempart_api::check_name(name).map_err(|error| ApiError::NoRoute(format!("{name:?}: {error}").into()))
     })

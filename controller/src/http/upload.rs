@@ -4,15 +4,16 @@
 //! upload; memory use is independent of the upload's size; a volume is filled only with data that the caller supplied and that a
 //! majority of the controllers holds.
 //!
-//! Deliberately absent: ranges (restarting is clean), and downloads.
+//! Deliberately absent: downloads, and ranges, which only uploads to a host have (`blocks`).
 
+pub(super) mod blocks;
 mod model;
 mod slots;
 mod throughput;
 
 use std::time::Duration;
 
-use axum::body::{Body, BodyDataStream};
+use axum::body::{Body, BodyDataStream, Bytes};
 use axum::http::{HeaderMap, StatusCode, header, request::Parts};
 use axum::response::IntoResponse as _;
 use futures::StreamExt as _;
@@ -185,19 +186,24 @@ async fn transfer(
     incoming: &mut IncomingBlob,
 ) -> Result<(), ApiError> {
     let mut pace = Throughput::new(uploads.idle_timeout);
-    loop {
-        let wait_start = Instant::now();
-        match timeout(uploads.idle_timeout, bytes.next()).await {
-            Ok(Some(Ok(piece))) => {
-                if !pace.keeps_up(wait_start.elapsed(), piece.len()) {
-                    return Err(too_slow(uploads.idle_timeout, pace.min_bytes()));
-                }
-                incoming.push(piece).await.map_err(ApiError::Blob)?;
-            }
-            Ok(Some(Err(_))) => return Err(ApiError::Blob(BlobError::CutShort)),
-            Ok(None) => return Ok(()),
-            Err(_) => return Err(too_slow(uploads.idle_timeout, pace.min_bytes())),
-        }
+    while let Some(piece) = next_piece(uploads, bytes, &mut pace).await? {
+        incoming.push(piece).await.map_err(ApiError::Blob)?;
+    }
+    Ok(())
+}
+
+/// Returns the next piece of a body, unless its sender is too slow.
+async fn next_piece(
+    uploads: &Uploads,
+    bytes: &mut BodyDataStream,
+    pace: &mut Throughput,
+) -> Result<Option<Bytes>, ApiError> {
+    let wait_start = Instant::now();
+    match timeout(uploads.idle_timeout, bytes.next()).await {
+        Ok(Some(Ok(piece))) if pace.keeps_up(wait_start.elapsed(), piece.len()) => Ok(Some(piece)),
+        Ok(Some(Err(_))) => Err(ApiError::Blob(BlobError::CutShort)),
+        Ok(None) => Ok(None),
+        Ok(Some(Ok(_))) | Err(_) => Err(too_slow(uploads.idle_timeout, pace.min_bytes())),
     }
 }
 

@@ -20,7 +20,8 @@ mod writer;
 pub const MAGIC: &[u8] = b"VMA\0";
 
 const BLOCK_BYTES: usize = 4096;
-const CLUSTER_BYTES: u64 = 16 * BLOCK_BYTES as u64;
+/// Size of a cluster.
+pub const CLUSTER_BYTES: u64 = 16 * BLOCK_BYTES as u64;
 const EXTENT_HEADER_BYTES: usize = 512;
 /// Offsets of the header's tables, which have 256 entries each.
 const CONFIG_NAMES: usize = 2044;
@@ -124,7 +125,8 @@ impl Header {
         Ok(Header { config, devices, id: header[8..24].to_vec() })
     }
 
-    /// Reads the rest of the backup, and passes its data to `write` with the id of the device and the offset. Everything else is zero.
+    /// Reads the rest of the backup, and passes each cluster to `write` once, with the id of its device and its offset. A cluster of zeros
+    /// is empty, and the last one of a device is padded with zeros.
     pub fn read_data(
         &self,
         backup: &mut impl Read,
@@ -151,20 +153,21 @@ impl Header {
                     return Err(corrupt("it has the same data twice"));
                 }
                 data.clear();
-                if !read_more(backup, mask.count_ones() as usize * BLOCK_BYTES, &mut data)? {
-                    break 'extents;
+                for block in (0..16).filter(|block| mask >> block & 1 == 1) {
+                    data.resize(block * BLOCK_BYTES, 0);
+                    if !read_more(backup, BLOCK_BYTES, &mut data)? {
+                        break 'extents;
+                    }
                 }
                 counts[usize::from(id)] += 1;
-                let offsets = (0..16)
-                    .filter(|block| mask >> block & 1 == 1)
-                    .map(|block| cluster * CLUSTER_BYTES + block * BLOCK_BYTES as u64);
-                // A full cluster is written at once. Its last blocks may be beyond the end of the disk.
-                for (offset, piece) in
-                    offsets.zip(data.chunks(if mask == 0xffff { data.len() } else { BLOCK_BYTES }))
-                {
-                    let left = usize::try_from(size_bytes.saturating_sub(offset)).unwrap_or(usize::MAX);
-                    write(id, offset, &piece[..piece.len().min(left)])?;
+                if mask != 0 {
+                    // The last blocks may be beyond the end of the disk.
+                    data.truncate(
+                        usize::try_from(size_bytes - cluster * CLUSTER_BYTES).unwrap_or(usize::MAX),
+                    );
+                    data.resize(16 * BLOCK_BYTES, 0);
                 }
+                write(id, cluster * CLUSTER_BYTES, &data)?;
             }
         }
         for (id, device) in &self.devices {

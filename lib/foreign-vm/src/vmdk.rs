@@ -9,8 +9,11 @@ use crate::guest::RAW_DEVICE;
 use crate::vmx::Settings;
 use crate::{MAX_DISK_BYTES, MAX_TEXT_BYTES, Result};
 
+mod stream;
 #[cfg(test)]
 mod tests;
+
+pub use stream::StreamHeader;
 
 /// Maximum number of extents of a disk, with those of its snapshots. QEMU keeps them all open.
 pub const MAX_EXTENTS: usize = 960;

@@ -19,7 +19,7 @@ type WorkflowAction = (&'static str, &'static str, fn() -> Value);
 
 /// The workflows of model endpoints are left out, because they need a client that generates keys and reads certificate files.
 /// So are those that configure load balancers, NAT gateways and routes, whose schemas would lengthen every prompt. An assistant can
-/// write these resources like any other. Rescue mode is left out too, because it is of no use without a shell.
+/// write these resources like any other. Rescue mode and uploads are left out too, because they are of no use without a shell.
 const ACTIONS: [WorkflowAction; 11] = [
     (
         "launch",

@@ -118,6 +118,7 @@ pub(crate) async fn start(
     });
     let consoles = Consoles::new(
         Volumes::new(data.clone(), ledger.keys().clone()),
+        ledger.clone(),
         hypervisor.clone(),
         controllers.clone(),
         None,

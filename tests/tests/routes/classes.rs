@@ -143,6 +143,7 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         | ("rempart.workflow", true, "internet-nat-gateway-instances", "/create-nat-gateway")
         | ("rempart.workflow", true, "model-endpoints", "/serve" | "/add-key" | "/revoke-key")
         | ("rempart.workflow", true, "network-load-balancers", "/configure")
+        | ("rempart.workflow", true, "block-storages", "/checkpoint-upload")
         | ("rempart.workflow", true, "public-ips", "/move") => AccessClass::Power,
         (
             "rempart.workflow",
@@ -203,7 +204,7 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ("rempart.storage", true, "snapshots" | "backups" | "backup-schedules" | "backup-buckets", "") => {
             AccessClass::WorkspaceResource
         }
-        ("rempart.storage", true, "block-storages", "/unlock" | "/content") => AccessClass::Power,
+        ("rempart.storage", true, "block-storages", "/unlock" | "/content" | "/blocks") => AccessClass::Power,
         ("rempart.storage", true, "snapshots", "/restore" | "/content" | "/tpm") => AccessClass::Power,
         (
             "seca.network",

@@ -23,6 +23,8 @@ const CRATES: &[(&str, &[&str])] = &[
     ("rempart-outbound", &[]),
     ("rempart-decompress", &[]),
     ("rempart-foreign-vm", &[]),
+    ("rempart-block-stream", &[]),
+    ("rempart-nbd", &[]),
     ("rempart-test-runner", &[]),
     // It uses no code of these crates, and only enables their features.
     (
@@ -60,10 +62,12 @@ const CRATES: &[(&str, &[&str])] = &[
     (
         "rempart-agent",
         &[
+            "rempart-block-stream",
             "rempart-ceph",
             "rempart-daemon",
             "rempart-identity",
             "rempart-image-format",
+            "rempart-nbd",
             "rempart-net",
             "rempart-proto",
             "rempart-vault",
@@ -74,7 +78,15 @@ const CRATES: &[(&str, &[&str])] = &[
     ("rempart-mcp", &["rempart-api"]),
     (
         "rempart-cli",
-        &["rempart-api", "rempart-decompress", "rempart-dependence", "rempart-foreign-vm", "rempart-mcp"],
+        &[
+            "rempart-api",
+            "rempart-block-stream",
+            "rempart-decompress",
+            "rempart-dependence",
+            "rempart-foreign-vm",
+            "rempart-mcp",
+            "rempart-nbd",
+        ],
     ),
     ("rempart-terraform", &["rempart-api", "rempart-tls-verifier"]),
     ("rempart-lab", &["rempart-agent", "rempart-api", "rempart-ceph"]),
@@ -86,6 +98,7 @@ const CRATES: &[(&str, &[&str])] = &[
         &[
             "rempart-agent",
             "rempart-api",
+            "rempart-block-stream",
             "rempart-daemon",
             "rempart-identity",
             "rempart-lab",

@@ -194,3 +194,33 @@ async fn many(lab: &Lab) {
     );
     create_and_wait(lab, &instance("off"), with_volumes(lab, &[])).await;
 }
+
+/// `qemu-img convert` flushes its output here, as an import must.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "figures, not a test: make bench"]
+async fn imports_compared_with_qemu_img() {
+    let (lab, dir) = (Lab::open(1).await, tempfile::tempdir().expect("a home"));
+    let (home, shell) = (dir.path(), super::foreign::shell);
+    // The programs of this server stand for those of a guest: they compress like them.
+    shell(
+        home,
+        "tar -cf - /usr 2>/dev/null | head -c 2G >flat.raw; truncate -s 8G flat.raw
+         qemu-img convert -f raw -O vmdk -o subformat=streamOptimized flat.raw exported.vmdk; sync",
+    );
+    for (name, file, format) in [("flat", "flat.raw", "raw"), ("exported", "exported.vmdk", "vmdk")] {
+        std::fs::write(home.join("1.conf"), format!("name: {name}\nmemory: 512\nvirtio0: a:{file}\n")).expect("written");
+        let mut pairs = Vec::new();
+        for round in 0..3 {
+            let ours = seconds(async {
+                super::streaming::import(&lab, home, &format!("1.conf --name {name}-{round}"))
+            })
+            .await;
+            let convert = format!("qemu-img convert -t writeback -f {format} -O qcow2 {file} bare.qcow2");
+            pairs.push((ours, seconds(async { shell(home, &convert) }).await));
+            shell(home, "rm bare.qcow2");
+            super::export::succeeds(&lab, home, &format!("delete instance {name}-{round} -w w --yes"));
+            super::export::succeeds(&lab, home, &format!("volume delete {name}-{round}-boot -w w --yes"));
+        }
+        print_median(&format!("import of {file}, with its verification"), "qemu-img convert", pairs);
+    }
+}

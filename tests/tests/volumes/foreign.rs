@@ -115,7 +115,7 @@ async fn proxmox_guest_keeps_its_uefi_variables_without_secure_boot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn appliance_with_several_guests_resumes_and_a_damaged_source_creates_nothing() {
+async fn appliance_with_several_guests_resumes_and_a_damaged_source_never_boots() {
     let (lab, dir) = (Lab::open(1).await, tempfile::tempdir().expect("a home"));
     let home = dir.path();
     let guest = |name: &str, disk: &str| {
@@ -146,7 +146,6 @@ async fn appliance_with_several_guests_resumes_and_a_damaged_source_creates_noth
     for (line, word) in [
         ("cut.vma", "disk scsi1 of db: it is not in the backup"),
         ("cut.vma --omit scsi1 --dry-run", "incomplete"),
-        ("cut.vma --omit scsi1", "incomplete"),
         ("1.conf", "the same file as scsi0"),
         ("1.conf --omit scsi2", "Choose one of \"scsi0\", \"scsi1\""),
         ("domain.ovf", "ends in .xml"),
@@ -158,7 +157,17 @@ async fn appliance_with_several_guests_resumes_and_a_damaged_source_creates_noth
     }
     assert_eq!(succeeds(&lab, home, "list volumes -w w"), "");
 
+    // Only the end of a backup or of a compressed file shows that it is incomplete.
+    fails(&lab, home, "import cut.vma --omit scsi1 -w w", "incomplete");
     fails(&lab, home, "import app.ovf -w w", "cannot decompress b.vmdk.gz");
+    for name in ["db", "donnees"] {
+        fails(&lab, home, &format!("start {name} -w w"), "is not complete");
+    }
+    std::fs::write(home.join("cut.vma"), &backup).expect("written");
+    assert!(
+        super::streaming::import(&lab, home, "cut.vma --omit scsi1")
+            .contains(&super::streaming::checksum_of(&[1; 1 << 20]))
+    );
     shell(home, "gzip -f b.vmdk; tar -cf app.ova app.ovf a.vmdk b.vmdk.gz");
     assert!(
         succeeds(&lab, home, "import app.ova -w w").contains("\"mail\" in acme/w has already been imported")

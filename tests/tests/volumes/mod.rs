@@ -17,6 +17,7 @@ mod profiles;
 mod quiesce;
 mod random_operations;
 mod rescue;
+mod streaming;
 mod tpm;
 mod tracking;
 mod windows;

@@ -18,6 +18,7 @@ fn valid_message() -> wire::Desired {
         whole: true,
         volumes: vec![wire::Volume {
             tpm: None,
+            upload: None,
             uid: volume.clone(),
             generation: 1,
             epoch: 1,

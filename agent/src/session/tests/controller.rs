@@ -245,6 +245,7 @@ pub(super) fn desired(generation: u64, on: bool) -> wire::Desired {
         whole: true,
         volumes: vec![wire::Volume {
             tpm: None,
+            upload: None,
             uid: VOLUME.to_string(),
             generation: 1,
             epoch: 1,

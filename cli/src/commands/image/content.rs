@@ -89,7 +89,7 @@ const VHD_FOOTER: &[u8] = b"conectix";
 
 impl Content {
     /// Detects the format from the first [`WINDOW`] bytes of a file.
-    pub(super) fn detect(window: &[u8]) -> Content {
+    pub(crate) fn detect(window: &[u8]) -> Content {
         if window.starts_with(b"QFI\xfb") {
             return qcow(window);
         }

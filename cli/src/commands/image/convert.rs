@@ -4,10 +4,11 @@
 //! the files that the caller has chosen.
 
 use std::ffi::OsStr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use rempart_foreign_vm::vmdk;
+use rempart_nbd::{MetaContext, NbdExport};
 use serde_json::{Value, json};
 use tempfile::{TempDir, TempPath};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -24,8 +25,17 @@ const PROGRAM: &str = "qemu-img";
 
 /// Returns whether `qemu-img` is on the `PATH`.
 pub(crate) fn is_installed() -> bool {
+    is_on_path(PROGRAM)
+}
+
+/// Returns whether `qemu-nbd` is on the `PATH`. Some systems have only `qemu-img`.
+pub(crate) fn has_qemu_nbd() -> bool {
+    is_on_path(rempart_nbd::PROGRAM)
+}
+
+fn is_on_path(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|directory| directory.join(PROGRAM).is_file())
+    std::env::split_paths(&path).any(|directory| directory.join(program).is_file())
 }
 
 /// Returns instructions for converting the file manually.
@@ -49,7 +59,7 @@ pub(crate) struct QemuImage {
     /// The files that may be truncated, each with the options that open it alone.
     pub(crate) parts: Vec<(Value, Segment)>,
     /// The temporary directory of the files that the options name, if any.
-    pub(crate) _scratch: Option<TempDir>,
+    pub(crate) scratch: Option<TempDir>,
 }
 
 /// An extent in the output of `qemu-img map`.
@@ -103,7 +113,7 @@ impl QemuImage {
         }
         let options = qemu_options(driver, segment)?;
         let parts = if driver == "raw" { Vec::new() } else { vec![(options.clone(), segment.clone())] };
-        Ok(QemuImage { name: name.to_owned(), options, parts, _scratch: None })
+        Ok(QemuImage { name: name.to_owned(), options, parts, scratch: None })
     }
 
     /// Runs a command of `qemu-img` on the disk that `options` describe, and passes each line of its output to `read`.
@@ -210,6 +220,22 @@ impl QemuImage {
         };
         self.run(&["map", "--force-share", "--output=json"], options, None, add).await?;
         if end > file_bytes { Err(truncated(&self.name, end - file_bytes)) } else { Ok(()) }
+    }
+
+    /// Returns the files with data that the options name, directly or through a link in the temporary directory.
+    pub(crate) fn data_files(&self) -> Vec<PathBuf> {
+        let links =
+            self.scratch.iter().flat_map(|scratch| scratch.path().read_dir().into_iter().flatten().flatten());
+        let linked = links.filter_map(|link| link.path().read_link().ok());
+        self.parts.iter().map(|(_, part)| part.path.clone()).chain(linked).collect()
+    }
+
+    /// Opens the disk for reading. Fails if a guest has it open.
+    pub(crate) fn export(&self, socket: &Path) -> std::io::Result<NbdExport> {
+        let (disk, mut command) =
+            (format!("json:{}", self.options), std::process::Command::new(rempart_nbd::PROGRAM));
+        NbdExport::start(command.arg("--read-only").arg(&disk), socket, MetaContext::Allocation)
+            .map_err(|error| std::io::Error::other(error.to_string().replace(&disk, "the disk")))
     }
 
     /// Writes the disk to a temporary file.

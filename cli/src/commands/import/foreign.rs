@@ -1,11 +1,12 @@
 //! Imports the guests of another hypervisor as instances (`docs/design/0061-foreign-guests.md`).
 //!
-//! The plan of every guest is printed, and checked by a dry run, before the first disk is converted.
+//! The plan of every guest is printed, and checked by a dry run, before the first disk is read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::hardware::{HardwareProfile, PROFILE};
-use rempart_api::{Kind, Urn};
+use rempart_api::upload::{UPLOAD, UploadState, VolumeUpload};
+use rempart_api::{Kind, ResourceView, Urn};
 use rempart_foreign_vm::Guest;
 use serde_json::json;
 
@@ -13,13 +14,14 @@ use super::fitting::TargetCatalog;
 use super::{Import, SOURCE_ANNOTATION, mark_as_imported, preflight, print_line};
 use crate::commands::launch;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::session::{Session, full_name, referred};
 use instance::PlannedInstance;
 pub(super) use options::GuestOptions;
 use source::Source;
 pub(crate) use source::appliance_notes;
 
 mod backup;
+mod blocks;
 mod disk;
 mod files;
 mod firmware;
@@ -43,6 +45,8 @@ struct Context<'a> {
     keeps_identity: bool,
     /// Whether it is at version 6, and so accepts hardware profiles, SMBIOS UUIDs and TPMs.
     has_profiles: bool,
+    /// Whether it accepts uploads that stream into volumes.
+    streams: bool,
 }
 
 pub(super) async fn run(session: &Session<'_>, import: &Import) -> Result<Vec<(Urn, bool)>> {
@@ -51,16 +55,18 @@ pub(super) async fn run(session: &Session<'_>, import: &Import) -> Result<Vec<(U
     let guests = options.select(&source)?;
     let is_several = guests.len() > 1;
     let (mut wanted, mut result) = (Vec::<(Urn, Guest)>::new(), Vec::new());
+    let is_own = |view: &ResourceView| {
+        view.annotations.as_ref().and_then(|all| all.get(SOURCE_ANNOTATION)) == Some(&source.mark)
+    };
     for (name, guest) in guests {
         let urn = session.urn(Kind::Instance, &name)?;
         match session.find(&urn).await? {
             None => wanted.push((urn, guest)),
+            Some(view) if is_own(&view) && has_incomplete_volume(session, &urn, &view).await? => {
+                wanted.push((urn, guest))
+            }
             // An interrupted import has completed this guest.
-            Some(view)
-                if is_several
-                    && view.annotations.as_ref().and_then(|all| all.get(SOURCE_ANNOTATION))
-                        == Some(&source.mark) =>
-            {
+            Some(view) if is_several && is_own(&view) => {
                 print_line(session, &format!("{} has already been imported", full_name(&urn)))?;
                 result.push((urn, false));
             }
@@ -85,9 +91,7 @@ pub(super) async fn run(session: &Session<'_>, import: &Import) -> Result<Vec<(U
     let (mut instances, mut obstacles) = (Vec::new(), Vec::new());
     for (urn, guest) in wanted {
         let mut instance = PlannedInstance::new(&context, urn, guest, &mut obstacles).await?;
-        if is_several {
-            mark_as_imported(&mut instance.body, &source.mark);
-        }
+        mark_as_imported(&mut instance.body, &source.mark);
         instances.push(instance);
     }
     if !obstacles.is_empty() {
@@ -100,7 +104,8 @@ pub(super) async fn run(session: &Session<'_>, import: &Import) -> Result<Vec<(U
     let mut unpacked = BTreeMap::new();
     if let Some(backup) = &source.backup {
         let devices = instances.iter().flat_map(|instance| instance.backup_devices(backup, import.dry_run));
-        unpacked = backup.unpack(session.screen, devices.collect::<BTreeSet<_>>()).await?;
+        let is_whole = import.dry_run || !context.streams;
+        unpacked = backup.unpack(session.screen, devices.collect::<BTreeSet<_>>(), is_whole).await?;
     }
     for instance in &mut instances {
         if firmware::keep(&context, instance, &unpacked).await? {
@@ -116,13 +121,27 @@ pub(super) async fn run(session: &Session<'_>, import: &Import) -> Result<Vec<(U
     Ok(result)
 }
 
+/// Returns whether the upload into one of an instance's volumes is not complete.
+async fn has_incomplete_volume(session: &Session<'_>, urn: &Urn, instance: &ResourceView) -> Result<bool> {
+    let devices =
+        instance.spec["dataVolumes"].as_array().into_iter().flatten().chain([&instance.spec["bootVolume"]]);
+    for volume in devices.filter_map(|device| referred(&device["deviceRef"], Kind::BlockStorage, urn)) {
+        if VolumeUpload::of(&session.get(&volume).await?)
+            .is_some_and(|upload| upload.state != UploadState::Complete)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Fails if the server would refuse one of the volumes or instances.
 async fn check(context: &Context<'_>, instances: &[PlannedInstance]) -> Result<()> {
     let mut writes = Vec::new();
     for (urn, body) in instances.iter().flat_map(PlannedInstance::writes) {
         match context.session.find(urn).await? {
             None => writes.push((urn.clone(), body.clone())),
-            // Whether it is from the same disk is known only once that has been converted.
+            // Whether it is from the same disk is known only once that has been read.
             Some(view)
                 if view.annotations.as_ref().is_some_and(|all| all.contains_key(SOURCE_ANNOTATION)) => {}
             Some(view) => super::check_owned(urn, &view, "")?,
@@ -154,6 +173,10 @@ impl<'a> Context<'a> {
             return Err(Failure::new(Exit::Refused, "--hardware-profile needs cluster version 6")
                 .next("Ask the operator to upgrade all controllers"));
         }
+        let body = json!({ "extensions": { UPLOAD: "on" }, "spec": { "sizeGB": 1, "skuRef": "skus/any" } });
+        let streams =
+            preflight::accepts_extensions(session, &probe.sibling(Kind::BlockStorage, probe.name()), body)
+                .await?;
         Ok(Context {
             session,
             source,
@@ -162,6 +185,7 @@ impl<'a> Context<'a> {
             volume_sku: launch::storage_sku(session, options.volume_sku.as_deref()).await?,
             keeps_identity: preflight::keeps_identity(session).await?,
             has_profiles,
+            streams,
         })
     }
 

@@ -65,6 +65,7 @@ impl Tx {
                 self.rescue(self.instance_for(Operation::Rescue, urn)?, system)
             }
             BatchStep::Unrescue(urn) => self.unrescue(self.instance_for(Operation::Rescue, urn)?),
+            BatchStep::Checkpoint { urn, checkpoint } => self.checkpoint_upload(urn, checkpoint),
             BatchStep::RevertEndpoint { urn, reason } => self.revert_endpoint(urn, reason),
             BatchStep::RollBack { urn, boot_volume } => {
                 self.restore_in_place(self.instance_for(Operation::RestoreInPlace, urn)?, boot_volume)

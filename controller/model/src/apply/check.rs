@@ -78,6 +78,7 @@ impl Tx {
         let starts = [COPIED_FROM, RESTORED_FROM];
         let identity = self.identity_extensions(urn.kind());
         let of_tpm = self.check_tpm(put, old, &mut faults);
+        let has_upload = self.check_upload(put, old, &mut faults);
         let has_failover =
             urn.kind() == Kind::Instance && self.state.core.version >= ClusterVersion::WITH_FAILOVER;
         if has_failover
@@ -102,6 +103,7 @@ impl Tx {
                 || [PROFILE, WATCHDOG, SMBIOS_UUID].contains(&key.as_str())
                     && is_instance_at(ClusterVersion::WITH_HARDWARE_PROFILES)
                 || *key == SMTP && has_smtp
+                || *key == rempart_api::upload::UPLOAD && has_upload
                 || *key == provider_network::EXTENSION && self.state.can_be_bridged(urn.kind())
                 || *key == DELETION_PROTECTION && self.can_be_protected(urn.kind())
         };

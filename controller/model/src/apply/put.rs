@@ -10,6 +10,7 @@ use crate::core::refusal::{Refusal, RefusalClass};
 use crate::core::transition::{Step, current_step};
 use crate::core::tx::{Tx, check_version, resume_phase};
 use crate::storage::volumes::tpm::adopt_tpm;
+use crate::storage::volumes::upload::adopt_upload;
 
 impl Tx {
     /// Handles a create-only PUT. Conflicts with anything that a GET would find, since a SKU has several names.
@@ -102,6 +103,7 @@ impl Tx {
         object.spec = put.spec.clone();
         adopt_identity(&mut object, put, created);
         adopt_tpm(&mut object, put, created);
+        adopt_upload(&mut object, put, created);
         object.count_request(self.now);
         self.update_default_sku(&object);
         self.record_owner(&mut object);

@@ -9,6 +9,7 @@ use crate::core::object::{Detail, InstanceDetail, Object, OffCause};
 use crate::core::state::State;
 use crate::core::tx::resume_phase;
 use crate::storage::volumes::explain::waiting_for_guest_message;
+use crate::storage::volumes::upload;
 
 /// The agent's failure reasons for a guest that is paused by its storage.
 const PAUSED: [&str; 2] = ["PausedForDiskSpace", "PausedByStorage"];
@@ -48,6 +49,12 @@ pub(crate) fn explain_instance(
     }
     if let Some(migrating) = explain_move() {
         return Some(migrating);
+    }
+    if object.status.state == Phase::Active
+        && let Some(volume) = state.incomplete_volumes(object).next()
+        && let Detail::Volume(detail) = &volume.detail
+    {
+        return upload::explain(volume, detail);
     }
     let step = |reason, message: Message| {
         Some(Explanation::new(

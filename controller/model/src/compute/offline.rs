@@ -169,6 +169,10 @@ impl Tx {
         {
             self.state.check_conflicts(Operation::ChangeBootVolume, object)?;
         }
+        let may_run = is_on(object) || self.is_stopped_by_drain(object);
+        if let Some(volume) = self.state.incomplete_volumes(object).next().filter(|_| may_run) {
+            return Err(Refusal::incomplete(&volume.urn));
+        }
         if new.data_volumes != old.data_volumes {
             self.state.check_conflicts(Operation::ChangeDataVolumes, object)?;
         }

@@ -42,10 +42,12 @@ pub enum AgentFeature {
     SmbiosUuids,
     /// Networks that are bridged to a provider network.
     ProviderNetworks,
+    /// Uploads that stream into a volume, and their verification.
+    VolumeUploads,
 }
 
 impl AgentFeature {
-    const ALL: [AgentFeature; 15] = [
+    const ALL: [AgentFeature; 16] = [
         Self::CustomRoutes,
         Self::LoadBalancers,
         Self::ModelEndpoints,
@@ -61,6 +63,7 @@ impl AgentFeature {
         Self::Watchdogs,
         Self::SmbiosUuids,
         Self::ProviderNetworks,
+        Self::VolumeUploads,
     ];
 
     /// Returns the first release whose agents have the feature.
@@ -80,7 +83,8 @@ impl AgentFeature {
             | Self::HardwareProfiles
             | Self::Watchdogs
             | Self::SmbiosUuids
-            | Self::ProviderNetworks => Release::new(0, 5),
+            | Self::ProviderNetworks
+            | Self::VolumeUploads => Release::new(0, 5),
         }
     }
 
@@ -106,6 +110,7 @@ impl AgentFeature {
             Self::Watchdogs => message!("agent.feature-watchdogs", "watchdogs"),
             Self::SmbiosUuids => message!("agent.feature-smbios-uuids", "imported SMBIOS UUIDs"),
             Self::ProviderNetworks => message!("agent.feature-provider-networks", "provider networks"),
+            Self::VolumeUploads => message!("agent.feature-volume-uploads", "uploads into volumes"),
         }
     }
 
@@ -121,7 +126,8 @@ impl AgentFeature {
             | Self::HardwareProfiles
             | Self::Watchdogs
             | Self::SmbiosUuids
-            | Self::ProviderNetworks => true,
+            | Self::ProviderNetworks
+            | Self::VolumeUploads => true,
             // The policy is on in every new installation, and a guest works without it.
             Self::NetworkPolicy
             | Self::NetworkSurvey

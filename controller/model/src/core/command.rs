@@ -337,6 +337,8 @@ pub struct InventoryItem {
     pub off_cause: Option<OffCause>,
     /// Set if the volume came to this host from another.
     pub moved: Option<MovedVolume>,
+    /// Set if the host knows that the upload into the volume is complete: its checksum.
+    pub uploaded: Option<String>,
 }
 
 /// The location of a volume that came to its host from another.

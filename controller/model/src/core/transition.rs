@@ -70,6 +70,7 @@ pub enum Step {
     DownloadingModel,
     UploadingModel,
     DownloadingImage,
+    UploadingVolume,
 }
 
 /// The party that must act for a step to end.
@@ -184,7 +185,7 @@ const MIGRATION: &[Kind] = &[Kind::Migration];
 const HOST: &[Kind] = &[Kind::Host];
 
 /// One row per step, in the order of [`Step`]. `docs/operating/deadlines.md` shows it.
-pub static STEPS: LazyLock<[StepInfo; 39]> = LazyLock::new(|| {
+pub static STEPS: LazyLock<[StepInfo; 40]> = LazyLock::new(|| {
     [
     row(Step::AwaitingHost, "awaiting-host", INSTANCE, Placement, 10 * MINUTE, Report).described(
         message!("wait.placement", "A host that can run the instance."),
@@ -398,6 +399,11 @@ pub static STEPS: LazyLock<[StepInfo; 39]> = LazyLock::new(|| {
         message!("wait.image-download", "Download of the image's file, after any earlier downloads of its tenant."),
         message!("next.image-download", "The image gets that content once a majority of controllers have stored it."),
         "Same as downloading-model",
+    ),
+    row(Step::UploadingVolume, "uploading-volume", VOLUME, StepOwner::Tenant, DAY, Report).described(
+        message!("wait.volume-upload", "The rest of the upload into the volume, and its verification."),
+        message!("next.volume-upload", "The volume can then be used."),
+        "Counts from the latest checkpoint, so that only an abandoned upload is overdue",
     ),
 ]
 });

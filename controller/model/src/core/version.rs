@@ -235,6 +235,8 @@ impl ClusterVersion {
     pub const WITH_TPMS: ClusterVersion = ClusterVersion(6);
     /// The first version with provider networks, and the hosts' reports on their links to them.
     pub const WITH_PROVIDER_NETWORKS: ClusterVersion = ClusterVersion(6);
+    /// The first version in which an upload can stream into a volume on its host.
+    pub const WITH_VOLUME_UPLOADS: ClusterVersion = ClusterVersion(6);
 
     /// Returns the next version.
     #[must_use]
@@ -296,6 +298,7 @@ impl Command {
                     BatchStep::Rescue { .. } | BatchStep::Unrescue(_) => {
                         Some(ClusterVersion::WITH_RESCUE_MODE)
                     }
+                    BatchStep::Checkpoint { .. } => Some(ClusterVersion::WITH_VOLUME_UPLOADS),
                     BatchStep::RollBack { .. } => Some(ClusterVersion::WITH_RESTORES_IN_PLACE),
                     BatchStep::Put(put) | BatchStep::Create { put, .. } => Some(put.spec.since()),
                     BatchStep::Delete(_)

@@ -70,6 +70,7 @@ impl State {
         features.extend(instance.gpus().map(|_| AgentFeature::Gpus));
         features.extend(device_features(instance, None));
         features.extend(self.volumes_with_tpm(instance).first().map(|_| AgentFeature::HardwareProfiles));
+        features.extend(self.incomplete_volumes(instance).next().map(|_| AgentFeature::VolumeUploads));
         features
     }
 
@@ -128,8 +129,13 @@ impl State {
                 && !self
                     .volumes_with_tpm(instance)
                     .is_subset(&old.map(|old| before.volumes_with_tpm(old)).unwrap_or_default());
-            let added =
-                device_features(instance, old).chain(gains_tpm.then_some(AgentFeature::HardwareProfiles));
+            let had = |volume: &Object| {
+                old.is_some_and(|old| before.incomplete_volumes(old).any(|own| own.uid == volume.uid))
+            };
+            let gains_upload = self.incomplete_volumes(instance).any(|volume| !had(volume));
+            let added = device_features(instance, old)
+                .chain(gains_tpm.then_some(AgentFeature::HardwareProfiles))
+                .chain(gains_upload.then_some(AgentFeature::VolumeUploads));
             for feature in added.filter(|feature| self.lacks(&on.host, *feature)) {
                 affected.entry(feature).or_default().entry(&on.host).or_insert(&instance.urn);
             }

@@ -10,6 +10,7 @@ pub(crate) mod pools;
 pub(crate) mod space;
 pub(crate) mod tpm;
 mod unlock;
+pub(crate) mod upload;
 
 use rempart_api::storage::{BlockStorageSpec, StorageSkuSpec};
 use rempart_api::tenancy::Countable;
@@ -84,6 +85,7 @@ impl SpecRules for BlockStorageSpec {
         fields.set_some("locked", volume.locked.then_some(true));
         fields.set_some("encrypted", volume.encrypted.then_some(true));
         fields.set_some("tpm", volume.has_tpm.then_some(true));
+        fields.set_some("upload", volume.upload.as_deref());
     }
 
     fn explain_work(&self, state: &State, object: &Object, fleet: &dyn FleetCauses) -> Option<Explanation> {

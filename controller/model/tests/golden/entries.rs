@@ -419,6 +419,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::inference::commands_of_version_6())
         .chain([crate::backups::report()])
         .chain(crate::provider_networks::commands())
+        .chain(crate::uploads::commands())
         .map(envelope)
         .collect()
 }
@@ -530,6 +531,7 @@ fn reports() -> Vec<ObjectReport> {
 
 fn inventory() -> Vec<InventoryItem> {
     let item = |kind| InventoryItem {
+        uploaded: None,
         moved: None,
         uid: uuid(2),
         sort: kind,

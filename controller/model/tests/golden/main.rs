@@ -23,6 +23,7 @@ mod proxies;
 mod rows;
 mod sessions;
 mod tpms;
+mod uploads;
 mod users;
 mod workflows;
 

@@ -63,6 +63,7 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::Host(HostCommand { urn, if_unmodified_since: None, action: HostAction::Drain(fallback) })
     });
     let moved = [None, Some(pool())].map(|pool| InventoryItem {
+        uploaded: None,
         uid: uuid(5),
         sort: InventoryKind::Volume,
         here: true,

@@ -205,6 +205,7 @@ fn objects() -> Vec<Object> {
                 Kind::BlockStorage => Detail::Volume(Box::new(VolumeDetail {
                     has_tpm: false,
                     imported_tpm: None,
+                    upload: None,
                     content: Some(Arc::new(blob(BlobFormat::Qcow2))),
                     boot: Some(BootMode::Bios),
                     work: work(),
@@ -470,6 +471,7 @@ fn objects() -> Vec<Object> {
     objects.push(crate::backups::row(&objects));
     objects.extend(crate::tpms::rows(&objects));
     objects.extend(crate::provider_networks::rows(&objects));
+    objects.extend(crate::uploads::rows(&objects));
     objects
 }
 

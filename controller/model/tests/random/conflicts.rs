@@ -25,6 +25,7 @@ const UNREACHABLE: &[(Operation, Activity, &str)] = &[
     (Operation::ChangeBootVolume, Activity::RestoringInPlace, COUNTS_AS_RUNNING),
     (Operation::RestoreSnapshot, Activity::EnteringPool, "a volume with a snapshot never begins that move"),
     (Operation::MigrateLive, Activity::CreatingImage, "a running guest makes the image await its stop"),
+    (Operation::MigrateLive, Activity::Uploading, "a guest with an incomplete volume never runs"),
     (Operation::UndoRecovery, Activity::PreparingMigration, UNFINISHED_MIGRATION),
     (Operation::UndoRecovery, Activity::Transferring, UNFINISHED_MIGRATION),
     (Operation::UndoRecovery, Activity::StoppedForMigration, UNFINISHED_MIGRATION),

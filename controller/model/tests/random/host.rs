@@ -260,6 +260,7 @@ impl SimulatedHost {
     pub(crate) fn inventory(&self) -> Vec<InventoryItem> {
         let mut items = BTreeMap::new();
         let item = |uid: Uuid, kind, here, going| InventoryItem {
+            uploaded: None,
             moved: None,
             uid,
             sort: kind,

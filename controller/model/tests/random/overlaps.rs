@@ -128,6 +128,7 @@ impl World {
             Activity::BackingUp => {
                 self.try_put(in_w1(Kind::Backup, "first"), json!({"blockStorageRef": disk}))
             }
+            Activity::Uploading => self.begin_upload(disk),
             Activity::RestoringBackup => {
                 self.run_workflow(in_w1(Kind::Instance, "first"), "restore", json!({"backup": "b"}));
             }
@@ -145,6 +146,26 @@ impl World {
             }
         }
         self.is_under_way(activity, disk)
+    }
+
+    /// Replaces a volume of a stopped `i0` by one of the same name that awaits an upload.
+    fn begin_upload(&mut self, disk: &str) {
+        let (field, without, with) = match disk {
+            DATA_VOLUME => ("dataVolumes", json!([]), json!([{"deviceRef": disk}])),
+            BOOT_VOLUME => ("bootVolume", json!({"deviceRef": "v0"}), json!({"deviceRef": disk})),
+            _ => return,
+        };
+        self.set(&instance(), field, without);
+        for urn in [snapshot_of(disk), other_snapshot(), volume(disk)] {
+            self.settle();
+            self.delete(urn);
+        }
+        self.settle();
+        let mut put = self.put_command(volume(disk), json!({"sizeGB": 2, "skuRef": "s0"}));
+        put.extensions.insert(rempart_api::upload::UPLOAD.to_owned(), "on".to_owned());
+        let _ = self.propose(Command::Put(Box::new(put)));
+        self.set(&instance(), field, with);
+        self.settle();
     }
 
     /// Makes `request` of `i0`, of the volume `disk` or of its snapshot. A new resource gets `name`.

@@ -31,6 +31,15 @@ pub(super) fn add(paths: &mut Map<String, Value>, content: &Value) {
         "/providers/seca.storage/v1/tenants/{tenant}/workspaces/{workspace}/block-storages/{name}/content";
     paths.insert(path.to_owned(), json!({ "parameters": volume, "put": fill }));
 
+    let post = json!({
+        "operationId": "writeBlockStorageBlocks",
+        "tags": ["rempart.storage"],
+        "summary": "Write blocks into a volume that awaits an upload (see /manual/reference/volume-uploads.html)",
+        "requestBody": { "required": true, "content": { "application/octet-stream": {} } },
+        "responses": responses(&[("204", "The blocks are durable on the volume's host", None)]),
+    });
+    paths.insert(rempart_api::upload::BLOCKS.to_owned(), json!({ "parameters": volume, "post": post }));
+
     let put = json!({
         "operationId": "putModelContent",
         "tags": ["rempart.catalogue"],

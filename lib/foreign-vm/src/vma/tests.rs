@@ -8,7 +8,7 @@ fn restore(mut file: &[u8]) -> Result<(String, Vec<Vec<u8>>)> {
         header.devices.values().map(|device| vec![0; device.size_bytes.try_into().unwrap()]).collect();
     header.read_data(&mut file, |id, offset, data| {
         let rest = disks[usize::from(id) - 1].get_mut(usize::try_from(offset).unwrap()..).unwrap_or_default();
-        rest[..data.len()].copy_from_slice(data);
+        rest.iter_mut().zip(data).for_each(|(byte, new)| *byte = *new);
         Ok(())
     })?;
     Ok((header.config, disks))

@@ -21,7 +21,7 @@ fn every_workflow_is_an_action_whose_schema_matches_its_parser() {
     let schema = options_schema();
     let alternatives = schema["anyOf"].as_array().unwrap();
     for (name, kinds) in Workflow::table().iter().map(|row| (row.name, row.kinds)).filter(|(name, kinds)| {
-        !["edit-routes", "rescue", "unrescue"].contains(name)
+        !["checkpoint-upload", "edit-routes", "rescue", "unrescue"].contains(name)
             && !matches!(kinds, [Kind::ModelEndpoint | Kind::LoadBalancer | Kind::NatGateway])
     }) {
         let action = action_name(name);

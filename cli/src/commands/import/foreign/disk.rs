@@ -1,18 +1,21 @@
-//! The file of a foreign disk: joins its chunks, decompresses it, and converts it to a format that the server accepts.
+//! The file of a foreign disk: finds its chunks and its format, and opens it for streaming, or converts it for an older server.
 //!
 //! Invariant: the content of a disk that is declared raw never decides how it is read, because its guest has written that content.
 
+use std::io::Read as _;
 use std::path::Path;
 
 use rempart_decompress::CompressionFormat;
+use rempart_foreign_vm::vmdk::StreamHeader;
 use rempart_foreign_vm::{DiskFormat, FileReference, MAX_DISK_BYTES};
 use tempfile::TempPath;
 
+use super::blocks::{DiskReader, LocalDisk};
 use super::files::FileSet;
 use super::vmdk;
 use crate::commands::image::{
-    Content, DiskFile, FileFormat, QemuImage, Segment, check_present, has_extension, has_qemu_img, stage,
-    truncated,
+    Content, DiskFile, FileFormat, QemuImage, Segment, check_present, has_extension, has_qemu_img,
+    has_qemu_nbd, open_segments, stage, truncated,
 };
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::screen::Screen;
@@ -106,8 +109,11 @@ impl DiskData {
     /// Returns the size of the disk, after the checks that need no copy of it. `capacity_bytes` is its declared size, or 0.
     pub(super) async fn inspect(&self, screen: &Screen, capacity_bytes: u64) -> Result<u64> {
         self.chunks.iter().try_for_each(|chunk| check_present(&self.name, chunk))?;
-        if capacity_bytes > 0 && (self.chunks.len() > 1 || self.compression()?.is_some()) {
-            return Ok(capacity_bytes);
+        match self.sequential_reader()? {
+            Some(DiskReader::Vmdk(header)) => return Ok(header.capacity_bytes),
+            _ if capacity_bytes > 0 && self.is_sequential()? => return Ok(capacity_bytes),
+            Some(_) => return self.measure(screen).await,
+            None => {}
         }
         let (file, _staged) = self.join(screen, capacity_bytes).await?;
         if self.is_raw
@@ -135,7 +141,90 @@ impl DiskData {
         }
     }
 
-    /// Returns the disk as a file for the server.
+    /// Returns whether the file can be read only from start to end.
+    fn is_sequential(&self) -> Result<bool> {
+        Ok(self.chunks.len() > 1 || self.compression()?.is_some())
+    }
+
+    /// Returns the reader of a sequential file, unless its format needs random access.
+    fn sequential_reader(&self) -> Result<Option<DiskReader>> {
+        if !self.is_sequential()? {
+            return Ok(None);
+        }
+        let mut beginning = Vec::new();
+        let read =
+            open_segments(&self.chunks, self.compression()?, |_| {}).take(512).read_to_end(&mut beginning);
+        read.map_err(|error| self.unreadable(&error))?;
+        let is_raw =
+            self.is_raw || self.name.contains(".img") && Content::detect(&beginning) == Content::Bootable;
+        if is_raw && self.compression()?.is_none() {
+            self.check_raw_size(self.chunks.iter().map(|chunk| chunk.size_bytes).sum())?;
+        }
+        Ok(if is_raw { Some(DiskReader::Raw) } else { StreamHeader::parse(&beginning).map(DiskReader::Vmdk) })
+    }
+
+    fn unreadable(&self, error: &std::io::Error) -> Failure {
+        Failure::usage(format!("cannot decompress {}: {error}", self.name))
+            .next("Check that the file is complete")
+    }
+
+    /// Refuses a raw file that is shorter than declared. It has no structure that would show its truncation.
+    fn check_raw_size(&self, size_bytes: u64) -> Result<()> {
+        match self.file_bytes.saturating_sub(size_bytes) {
+            0 => Ok(()),
+            missing => Err(truncated(&self.name, missing)),
+        }
+    }
+
+    /// Returns the size of a sequential raw disk, by reading it.
+    async fn measure(&self, screen: &Screen) -> Result<u64> {
+        let (chunks, compression) = (self.chunks.clone(), self.compression()?);
+        let bar = screen
+            .bytes(&format!("measuring {}", self.name), chunks.iter().map(|chunk| chunk.size_bytes).sum());
+        let size_bytes = tokio::task::spawn_blocking(move || {
+            let disk = open_segments(&chunks, compression, |length| bar.inc(length));
+            std::io::copy(&mut disk.take(MAX_DISK_BYTES + 1), &mut std::io::sink())
+        });
+        let size_bytes = size_bytes.await.map_err(|error| Failure::failed(error.to_string()))?;
+        screen.clear();
+        match size_bytes.map_err(|error| self.unreadable(&error))? {
+            size_bytes @ 1..=MAX_DISK_BYTES => Ok(size_bytes),
+            _ => Err(Failure::usage(format!("the disk in {} is empty or too large", self.name))),
+        }
+    }
+
+    /// Returns whether this machine has the programs that stream the disk.
+    pub(super) fn can_stream(&self) -> Result<bool> {
+        Ok(has_qemu_nbd() || self.is_raw || self.sequential_reader()?.is_some())
+    }
+
+    /// Opens the disk for streaming. Only a sequential file whose format needs random access is copied first.
+    pub(super) async fn stream(&self, screen: &Screen, capacity_bytes: u64) -> Result<LocalDisk> {
+        let reader = match self.sequential_reader()? {
+            Some(reader) => reader,
+            None if !has_qemu_nbd() => DiskReader::Raw,
+            None => {
+                let (file, staged) = self.join(screen, capacity_bytes).await?;
+                let image = match self.open(&file)? {
+                    OpenDisk::Plain(format, _) => QemuImage::single(&self.name, format.name(), &file)?,
+                    OpenDisk::Foreign(image) => image,
+                };
+                // The plan could not inspect a file that did not exist yet.
+                if staged.is_some() {
+                    image.inspect().await?;
+                }
+                DiskReader::Qemu { image, _staged: staged }
+            }
+        };
+        Ok(LocalDisk {
+            name: self.name.clone(),
+            chunks: self.chunks.clone(),
+            compression: self.compression()?,
+            reader,
+        })
+    }
+
+    /// Returns the disk as a file for the controllers.
     pub(super) async fn prepare(&self, screen: &Screen, capacity_bytes: u64) -> Result<DiskFile> {
         let (file, staged) = self.join(screen, capacity_bytes).await?;
         match self.open(&file)? {
@@ -184,12 +273,14 @@ impl DiskData {
         if self.is_raw
             || is_unmarked && !is_vmdk && (content == Content::Bootable || has_extension(&self.name, "img"))
         {
-            // A raw disk has no structure that would show its truncation.
-            return match self.file_bytes.saturating_sub(file.size_bytes) {
-                missing @ 1.. if self.compression()?.is_none() => Err(truncated(&self.name, missing)),
-                // The server refuses a raw file that looks like an image.
-                _ if is_uploadable && is_unmarked => Ok(OpenDisk::Plain(FileFormat::Raw, file.size_bytes)),
-                _ => foreign("raw"),
+            if self.compression()?.is_none() {
+                self.check_raw_size(file.size_bytes)?;
+            }
+            // The server refuses a raw file that looks like an image.
+            return if is_uploadable && is_unmarked {
+                Ok(OpenDisk::Plain(FileFormat::Raw, file.size_bytes))
+            } else {
+                foreign("raw")
             };
         }
         match content {

@@ -8,13 +8,18 @@ use serde_json::{Value, json};
 use super::backup::{Backup, Unpacked};
 use super::disk::MAX_STATE_BYTES;
 use super::network::{self, MAX_NICS, PlannedNic};
-use super::volumes::{Origin, PlannedVolume};
+use super::volumes::{self, Origin, PlannedVolume};
 use super::{Context, firmware, hardware};
-use crate::commands::import::{identity, set_entry};
+use crate::args::WaitOptions;
+use crate::commands::import::{check_owned, identity, set_entry};
 use crate::commands::launch::find_sku;
 use crate::plumbing::failure::Result;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::full_name;
+use crate::plumbing::wait::{self, Goal};
+
+/// Seconds to wait until an instance has a host, and that has created its volumes.
+const HOST_TIMEOUT_S: u64 = 600;
 
 /// An instance that an import creates.
 pub(super) struct PlannedInstance {
@@ -201,7 +206,7 @@ impl PlannedInstance {
             .filter_map(|file| backup.device(file));
         let mut ids: Vec<u8> =
             states.filter(|(_, size_bytes)| *size_bytes <= MAX_STATE_BYTES).map(|(id, _)| id).collect();
-        for volume in self.volumes.iter().filter(|_| !is_dry_run) {
+        for volume in self.volumes.iter().filter(|volume| !is_dry_run && !volume.is_streamed) {
             if let Origin::Backup(id) = volume.origin {
                 ids.push(id);
             }
@@ -212,10 +217,29 @@ impl PlannedInstance {
     pub(super) async fn create(mut self, context: &Context<'_>, unpacked: &mut Unpacked) -> Result<()> {
         // The NICs come before the slow uploads, because they may be refused.
         network::create(context, &mut self).await?;
-        for volume in self.volumes {
+        for volume in &mut self.volumes {
             volume.create(context, self.guest.uefi, unpacked).await?;
         }
-        context.session.create(&self.urn, &self.body).await?;
+        let streamed: Vec<_> = self.volumes.iter().filter(|volume| volume.is_streamed).collect();
+        if streamed.is_empty() {
+            context.session.create(&self.urn, &self.body).await?;
+        } else {
+            // The instance comes before the data, because its placement chooses the host of its volumes.
+            if let Some(existing) = context.session.create_or_find(&self.urn, &self.body).await? {
+                check_owned(&self.urn, &existing, &context.source.mark)?;
+            }
+            let fill = async {
+                let options = WaitOptions { no_wait: false, timeout: Some(HOST_TIMEOUT_S) };
+                wait::until(context.session, &self.urn, Goal::Active, options)
+                    .await
+                    .map_err(wait::cancelled)?;
+                volumes::fill(context, &streamed).await
+            };
+            let name = full_name(&self.urn);
+            fill.await.map_err(|failure| {
+                failure.next(format!("Until you repeat the command to resume, {name} cannot start"))
+            })?;
+        }
         context.session.screen.note(&format!(
             "Created {}. To start it: rempart start {}",
             full_name(&self.urn),

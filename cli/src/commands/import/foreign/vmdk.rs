@@ -66,7 +66,7 @@ pub(super) fn open(name: &str, top: &Segment, siblings: &FileSet) -> Result<Qemu
         layer
     };
     let (options, parts) = (layers.into_iter().rev().fold(Value::Null, stack), chain.parts);
-    Ok(QemuImage { name: name.to_owned(), options, parts, _scratch: Some(scratch) })
+    Ok(QemuImage { name: name.to_owned(), options, parts, scratch: Some(scratch) })
 }
 
 impl Chain<'_> {

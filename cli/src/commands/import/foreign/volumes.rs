@@ -1,15 +1,18 @@
 //! The volumes for the disks of a foreign guest.
 
+use std::sync::Arc;
+
+use rempart_api::upload::UPLOAD;
 use rempart_api::{Kind, Urn};
 use rempart_foreign_vm::{Disk, Guest};
 use serde_json::{Value, json};
 
 use super::Context;
-use super::backup::Unpacked;
+use super::backup::{BackupDisks, Unpacked};
 use super::disk::DiskData;
 use crate::commands::image::{DiskFile, QemuImage, Segment};
-use crate::commands::import::check_owned;
 use crate::commands::import::volume::{self, VolumeContent};
+use crate::commands::import::{check_owned, set_entry, stream};
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::quantity::bytes;
 use crate::plumbing::session::full_name;
@@ -27,6 +30,8 @@ pub(super) struct PlannedVolume {
     pub(super) urn: Urn,
     pub(super) body: Value,
     pub(super) origin: Origin,
+    /// Whether its data streams to its host. Otherwise it has none, or the controllers store it first.
+    pub(super) is_streamed: bool,
     disk: Disk,
     /// The size of the content.
     size_bytes: u64,
@@ -85,7 +90,15 @@ impl PlannedVolume {
             &context.source.mark,
             context.keeps_identity,
         );
-        Ok(PlannedVolume { urn, body, origin, disk, size_bytes })
+        let is_streamed = match &origin {
+            Origin::Empty => false,
+            Origin::File(data) => context.streams && data.can_stream()?,
+            Origin::Backup(_) => context.streams,
+        };
+        if is_streamed {
+            set_entry(&mut body, "extensions", UPLOAD, "on");
+        }
+        Ok(PlannedVolume { urn, body, origin, is_streamed, disk, size_bytes })
     }
 
     /// Returns the line of the plan.
@@ -105,15 +118,20 @@ impl PlannedVolume {
         format!("- {} {origin}: disk {label}, {size_gb} GB, {bus}{smaller}", full_name(&self.urn))
     }
 
-    /// Creates and fills the volume, or completes it.
+    /// Creates the volume, and fills it unless its data is streamed. Accepts the volume of an interrupted import.
     pub(super) async fn create(
-        mut self,
+        &mut self,
         context: &Context<'_>,
         uefi: bool,
         unpacked: &mut Unpacked,
     ) -> Result<()> {
         let (session, screen) = (context.session, context.session.screen);
         let file = match &self.origin {
+            _ if self.is_streamed => {
+                let existing = session.create_or_find(&self.urn, &self.body).await?;
+                return existing
+                    .map_or(Ok(()), |existing| check_owned(&self.urn, &existing, &context.source.mark));
+            }
             Origin::Empty => {
                 return match session.create_or_find(&self.urn, &self.body).await? {
                     Some(existing) => check_owned(&self.urn, &existing, &context.source.mark),
@@ -137,4 +155,27 @@ impl PlannedVolume {
         content.describe(&mut self.body, context.keeps_identity);
         volume::create(session, &self.urn, &self.body, &content).await
     }
+}
+
+/// Streams the data of these volumes, which have their host, and waits until it has been verified.
+pub(super) async fn fill(context: &Context<'_>, volumes: &[&PlannedVolume]) -> Result<()> {
+    let (session, mut in_backup) = (context.session, Vec::new());
+    for volume in volumes {
+        match &volume.origin {
+            Origin::File(data) => {
+                let disk = data.stream(session.screen, volume.disk.capacity_bytes).await?;
+                stream::send(session, Arc::new(disk), std::slice::from_ref(&volume.urn)).await?;
+            }
+            Origin::Backup(id) => in_backup.push((*id, volume.urn.clone())),
+            Origin::Empty => {}
+        }
+    }
+    if let Some(backup) = context.source.backup.clone().filter(|_| !in_backup.is_empty()) {
+        let (devices, urns): (_, Vec<_>) = in_backup.into_iter().unzip();
+        stream::send(session, Arc::new(BackupDisks { backup, devices }), &urns).await?;
+    }
+    for volume in volumes {
+        stream::await_verification(session, &volume.urn).await?;
+    }
+    Ok(())
 }

@@ -29,6 +29,7 @@ use crate::core::spec::Spec;
 use crate::core::state::restore::{InventoryComparison, LocationConflict, RestoreState, UnknownObject};
 use crate::core::stored_failures::lost_volume_failure;
 use crate::core::tx::Tx;
+use crate::storage::volumes::upload::complete_after_restore;
 
 impl Tx {
     /// Refuses commands that change the desired state while a restored cluster is read-only.
@@ -236,6 +237,9 @@ impl Tx {
     /// Updates the object to match the host's actual state.
     fn sync_from_inventory(&mut self, object: &Object, item: &InventoryItem) {
         let mut changed = object.clone();
+        if let Some(checksum) = item.uploaded.as_ref().filter(|_| item.here) {
+            complete_after_restore(&mut changed, checksum);
+        }
         match &mut changed.detail {
             Detail::Instance(instance) => {
                 instance.power.restart = false;

@@ -32,6 +32,7 @@ fn image_spec() -> Value {
 fn inventory_item(world: &World, urn: &Urn) -> InventoryItem {
     let kind = if urn.kind() == Kind::Instance { InventoryKind::Instance } else { InventoryKind::Volume };
     InventoryItem {
+        uploaded: None,
         moved: None,
         uid: world.get(urn).uid,
         sort: kind,
@@ -274,6 +275,7 @@ fn failed_bind_is_rolled_back() {
 fn unknown_objects_are_listed_and_untouched() {
     let mut world = restored(World::with_running_instance());
     let stray = InventoryItem {
+        uploaded: None,
         moved: None,
         uid: Uuid::from_u128(77),
         sort: InventoryKind::Instance,

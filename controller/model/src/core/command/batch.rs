@@ -104,6 +104,13 @@ pub enum BatchStep {
     },
     /// Takes an instance out of rescue mode.
     Unrescue(Urn),
+    /// Records the progress of an upload into a volume.
+    Checkpoint {
+        /// The volume.
+        urn: Urn,
+        /// The progress.
+        checkpoint: rempart_api::upload::UploadCheckpoint,
+    },
 }
 
 impl BatchStep {
@@ -115,6 +122,7 @@ impl BatchStep {
             | BatchStep::Start(urn)
             | BatchStep::Rescue { urn, .. }
             | BatchStep::Unrescue(urn)
+            | BatchStep::Checkpoint { urn, .. }
             | BatchStep::Resize { urn, .. }
             | BatchStep::RollBack { urn, .. }
             | BatchStep::RevertEndpoint { urn, .. }
@@ -131,6 +139,7 @@ impl BatchStep {
             BatchStep::Resize { .. } => "resize",
             BatchStep::Rescue { .. } => "rescue",
             BatchStep::Unrescue(_) => "unrescue",
+            BatchStep::Checkpoint { .. } => "upload",
             BatchStep::ReplaceBootVolume { .. } => "rebuild",
             BatchStep::RollBack { .. } | BatchStep::RevertEndpoint { .. } => "restore",
         }

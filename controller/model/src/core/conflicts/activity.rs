@@ -52,6 +52,8 @@ listed! {
         BackingUp => "a backup",
         /// A new volume has yet to be filled from this backup.
         RestoringBackup => "a restore from that backup",
+        /// The volume awaits the rest of its upload, or its verification.
+        Uploading => "an upload",
     }
 }
 
@@ -137,7 +139,8 @@ impl Activity {
             | Self::ImageAwaitingStop
             | Self::TakingSnapshot
             | Self::CopyingSnapshot
-            | Self::BackingUp => {
+            | Self::BackingUp
+            | Self::Uploading => {
                 if scope == SearchScope::SubjectOnly {
                     return Vec::new();
                 }
@@ -193,6 +196,7 @@ impl Activity {
             Self::BackingUp => {
                 users().filter(|user| user.urn.kind() == Kind::Backup && user.is_copy_in_flight()).collect()
             }
+            Self::Uploading => Vec::from_iter(volume.is_incomplete().then_some(object)),
             Self::DetachingOverdue
             | Self::PreparingMigration
             | Self::Transferring

@@ -9,6 +9,7 @@ use super::Activity::{
     self, Attaching, AwaitingCapacity, BackingUp, Changing, CopyingSnapshot, CreatingImage, Detaching,
     DetachingOverdue, EnteringPool, ImageAwaitingStop, PreparingMigration, Rebuilding, Resizing,
     RestoringBackup, RestoringInPlace, RestoringSnapshot, StoppedForMigration, TakingSnapshot, Transferring,
+    Uploading,
 };
 use super::Decision::{self, Allow, Refuse, Supersede, Wait};
 use super::Operation;
@@ -21,6 +22,7 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
         if version >= ClusterVersion::WITH_CORRECTED_CONFLICTS { Refuse } else { Allow };
     match operation {
         Operation::Start => match activity {
+            Uploading => Refuse,
             // A transfer can take hours, and a tenant must not wait for it.
             PreparingMigration | Transferring => Supersede,
             StoppedForMigration | Resizing | Rebuilding | RestoringInPlace | RestoringSnapshot => Wait,
@@ -34,7 +36,7 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             StoppedForMigration | Resizing | Rebuilding | RestoringInPlace => Wait,
             Detaching | DetachingOverdue | Attaching | EnteringPool | AwaitingCapacity | Changing
             | RestoringSnapshot | CreatingImage | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot
-            | BackingUp | RestoringBackup => Allow,
+            | BackingUp | RestoringBackup | Uploading => Allow,
         },
         Operation::Resize => match activity {
             // The target has reserved capacity for the current size.
@@ -42,20 +44,21 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             AwaitingCapacity | Resizing => Supersede,
             Detaching | DetachingOverdue | Attaching | EnteringPool | Rebuilding | RestoringInPlace
             | Changing | RestoringSnapshot | CreatingImage | ImageAwaitingStop | TakingSnapshot
-            | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
+            | CopyingSnapshot | BackingUp | RestoringBackup | Uploading => Allow,
         },
         Operation::Rebuild | Operation::ChangeBootVolume => match activity {
             PreparingMigration | Transferring | StoppedForMigration | Rebuilding | RestoringInPlace => Refuse,
             Detaching | DetachingOverdue | Attaching | EnteringPool | AwaitingCapacity | Resizing
             | Changing | RestoringSnapshot | CreatingImage | ImageAwaitingStop | TakingSnapshot
-            | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
+            | CopyingSnapshot | BackingUp | RestoringBackup | Uploading => Allow,
         },
         Operation::RestoreInPlace => match activity {
             // The restore pairs the backup's volumes with the disks that the guest has now.
             Detaching | DetachingOverdue | Attaching | PreparingMigration | Transferring
             | StoppedForMigration | Rebuilding | RestoringInPlace => Refuse,
             EnteringPool | AwaitingCapacity | Resizing | Changing | RestoringSnapshot | CreatingImage
-            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
+            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup
+            | Uploading => Allow,
         },
         Operation::Reinitialize => match activity {
             // The restore would overwrite the new instance-id with that of its backup.
@@ -64,13 +67,13 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             Detaching | DetachingOverdue | Attaching | EnteringPool | PreparingMigration
             | StoppedForMigration | AwaitingCapacity | Resizing | Rebuilding | Changing
             | RestoringSnapshot | CreatingImage | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot
-            | BackingUp | RestoringBackup => Allow,
+            | BackingUp | RestoringBackup | Uploading => Allow,
         },
         Operation::ChangeDataVolumes => match activity {
             PreparingMigration | Transferring | StoppedForMigration | RestoringInPlace => Refuse,
             Detaching | DetachingOverdue | Attaching | EnteringPool | AwaitingCapacity | Resizing
             | Rebuilding | Changing | RestoringSnapshot | CreatingImage | ImageAwaitingStop
-            | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
+            | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup | Uploading => Allow,
         },
         Operation::UpgradeHardware
         | Operation::ChangeNics
@@ -80,9 +83,11 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             PreparingMigration | Transferring | StoppedForMigration => Refuse,
             Detaching | DetachingOverdue | Attaching | EnteringPool | AwaitingCapacity | Resizing
             | Rebuilding | RestoringInPlace | Changing | RestoringSnapshot | CreatingImage
-            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
+            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup
+            | Uploading => Allow,
         },
         Operation::Rescue => match activity {
+            Uploading => Refuse,
             // The target was prepared for the current system.
             PreparingMigration | Transferring | StoppedForMigration => Refuse,
             // The new boot volume ends rescue mode.
@@ -96,16 +101,19 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             PreparingMigration | Transferring | StoppedForMigration | Attaching | AwaitingCapacity
             | Resizing | Rebuilding | RestoringInPlace => Supersede,
             Detaching | DetachingOverdue | EnteringPool | Changing | RestoringSnapshot | CreatingImage
-            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
+            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup
+            | Uploading => Allow,
         },
         Operation::AttachVolume => match activity {
             Detaching | PreparingMigration | Transferring => Refuse,
             RestoringSnapshot => Wait,
             DetachingOverdue | Attaching | EnteringPool | StoppedForMigration | AwaitingCapacity
             | Resizing | Rebuilding | RestoringInPlace | Changing | CreatingImage | ImageAwaitingStop
-            | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
+            | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup | Uploading => Allow,
         },
         Operation::GrowBootVolume => match activity {
+            // The last checkpoint of an upload is the size of its volume.
+            Uploading => Refuse,
             // The successor of the volume already has its size, so the growth would be lost.
             RestoringInPlace => Refuse,
             Rebuilding => refuse_from_version_5,
@@ -115,6 +123,7 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::GrowDataVolume => match activity {
+            Uploading => Refuse,
             RestoringInPlace => Refuse,
             Transferring | RestoringSnapshot => Wait,
             Detaching | DetachingOverdue | Attaching | EnteringPool | PreparingMigration
@@ -122,6 +131,7 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::DeleteVolume => match activity {
+            Uploading => Supersede,
             Detaching => Refuse,
             PreparingMigration | Transferring => Supersede,
             CreatingImage | ImageAwaitingStop => Wait,
@@ -130,6 +140,7 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::TakeSnapshot => match activity {
+            Uploading => Refuse,
             Detaching | Attaching | RestoringSnapshot => Refuse,
             // QEMU cannot merge an image that a snapshot depends on.
             EnteringPool => Refuse,
@@ -147,7 +158,7 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             TakingSnapshot => refuse_from_version_5,
             Transferring => Wait,
             DetachingOverdue | PreparingMigration | StoppedForMigration | AwaitingCapacity | Resizing
-            | Changing | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
+            | Changing | CopyingSnapshot | BackingUp | RestoringBackup | Uploading => Allow,
         },
         Operation::CopySnapshot => match activity {
             // The copy is created on the host that the snapshot is about to leave.
@@ -155,7 +166,7 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             Detaching | DetachingOverdue | Attaching | EnteringPool | StoppedForMigration
             | AwaitingCapacity | Resizing | Rebuilding | RestoringInPlace | Changing | RestoringSnapshot
             | CreatingImage | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp
-            | RestoringBackup => Allow,
+            | RestoringBackup | Uploading => Allow,
         },
         Operation::DeleteSnapshot => match activity {
             CopyingSnapshot => Refuse,
@@ -164,18 +175,18 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             Transferring => Wait,
             Detaching | DetachingOverdue | Attaching | EnteringPool | PreparingMigration
             | StoppedForMigration | AwaitingCapacity | Resizing | Rebuilding | RestoringInPlace
-            | Changing | CreatingImage | ImageAwaitingStop | TakingSnapshot | BackingUp | RestoringBackup => {
-                Allow
-            }
+            | Changing | CreatingImage | ImageAwaitingStop | TakingSnapshot | BackingUp | RestoringBackup
+            | Uploading => Allow,
         },
         Operation::DeleteBackup => match activity {
             RestoringBackup => Refuse,
             Detaching | DetachingOverdue | Attaching | EnteringPool | PreparingMigration | Transferring
             | StoppedForMigration | AwaitingCapacity | Resizing | Rebuilding | RestoringInPlace
             | Changing | RestoringSnapshot | CreatingImage | ImageAwaitingStop | TakingSnapshot
-            | CopyingSnapshot | BackingUp => Allow,
+            | CopyingSnapshot | BackingUp | Uploading => Allow,
         },
         Operation::CreateImage => match activity {
+            Uploading => Refuse,
             // A volume records only one pending image.
             CreatingImage | ImageAwaitingStop => Refuse,
             Transferring | Changing | RestoringSnapshot => Wait,
@@ -184,6 +195,7 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::MigrateLive => match activity {
+            Uploading => Refuse,
             Attaching | PreparingMigration | Transferring | StoppedForMigration | Resizing | Rebuilding
             | RestoringInPlace => Refuse,
             // Only a shutdown would end these.
@@ -192,6 +204,7 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             EnteringPool | AwaitingCapacity | TakingSnapshot | RestoringBackup => Allow,
         },
         Operation::MigrateCold => match activity {
+            Uploading => Refuse,
             Attaching | PreparingMigration | Transferring | StoppedForMigration | Resizing | Rebuilding
             | RestoringInPlace | ImageAwaitingStop => Refuse,
             Changing | RestoringSnapshot | CreatingImage | CopyingSnapshot | BackingUp => Wait,
@@ -199,6 +212,8 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             | RestoringBackup => Allow,
         },
         Operation::MigrateVolume => match activity {
+            // The source would go on accepting blocks that the target lacks.
+            Uploading => Refuse,
             PreparingMigration | Transferring => Refuse,
             // This work must end on the source. A snapshot, by contrast, can be taken on either host.
             Changing | RestoringSnapshot | CreatingImage | ImageAwaitingStop | CopyingSnapshot
@@ -212,7 +227,8 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             PreparingMigration | Transferring | StoppedForMigration => Wait,
             Detaching | DetachingOverdue | Attaching | EnteringPool | AwaitingCapacity | Resizing
             | Rebuilding | RestoringInPlace | Changing | RestoringSnapshot | CreatingImage
-            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
+            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup
+            | Uploading => Allow,
         },
         // A volume in a storage pool must also be idle to change its host, unless that host is fenced (`fleet/failover/undo.rs`).
         Operation::UndoRecovery => match activity {
@@ -220,7 +236,7 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             | StoppedForMigration | Resizing | Rebuilding | RestoringInPlace | CreatingImage
             | ImageAwaitingStop => Refuse,
             EnteringPool | AwaitingCapacity | Changing | RestoringSnapshot | TakingSnapshot
-            | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
+            | CopyingSnapshot | BackingUp | RestoringBackup | Uploading => Allow,
         },
     }
 }

@@ -148,6 +148,12 @@ fn begin(world: &mut World, activity: Activity) -> Option<&'static str> {
         }
         Activity::TakingSnapshot => attempt(world, Operation::TakeSnapshot).ok()?,
         Activity::CopyingSnapshot => attempt(world, Operation::CopySnapshot).ok()?,
+        Activity::Uploading => {
+            disk = "new";
+            world.await_upload(disk);
+            set(world, &vm(), "dataVolumes", json!([{"deviceRef": "data"}, {"deviceRef": disk}])).ok()?;
+            world.converge();
+        }
         Activity::BackingUp => {
             world.created(&in_workspace(Kind::Backup, "m"), json!({"instanceRef": "vm"}));
             world.converge();

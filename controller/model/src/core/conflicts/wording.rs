@@ -51,6 +51,7 @@ impl Conflict<'_> {
                 | Activity::Transferring
                 | Activity::StoppedForMigration,
             ) => return Refusal::migrating(busy),
+            (_, Activity::Uploading) => return Refusal::incomplete(busy),
             (_, Activity::RestoringInPlace) => (
                 message!(
                     "workflow.being-restored-in-place",
@@ -153,6 +154,15 @@ impl Refusal {
             "{urn} is being moved to another host; try again in a few minutes"
         );
         Refusal::conflict(why).with_code(ErrorCode::Migrating, [urn.clone()])
+    }
+
+    /// Refuses a request that needs all the data of a volume.
+    pub(crate) fn incomplete(volume: &Urn) -> Refusal {
+        Refusal::conflict(message!(
+            "upload.unfinished",
+            "the upload into volume {} is not complete; wait for it, or repeat an interrupted upload or import to resume it",
+            volume.name()
+        ))
     }
 
     /// Refuses to restore a snapshot of a volume whose guest runs.

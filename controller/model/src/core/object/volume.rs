@@ -5,6 +5,7 @@ use std::sync::Arc;
 use rempart_api::Timestamp;
 use rempart_api::fleet::VolumePool;
 use rempart_api::storage::{BlobSpec, BlockStorageSpec, BootMode};
+use rempart_api::upload::{UploadState, VolumeUpload};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -54,6 +55,8 @@ pub struct VolumeDetail {
     pub has_tpm: bool,
     /// The state of an imported TPM, until the host has created the volume.
     pub imported_tpm: Option<Box<ImportedTpm>>,
+    /// The upload that streams, or streamed, into the volume.
+    pub upload: Option<Box<VolumeUpload>>,
 }
 
 /// The TPM state that a volume is created with.
@@ -101,6 +104,11 @@ impl VolumeDetail {
         !self.work.is_provisioned() || self.work.observed().failure.is_some()
     }
 
+    /// Returns whether the volume awaits the rest of its upload, or its verification.
+    pub fn is_incomplete(&self) -> bool {
+        self.upload.as_ref().is_some_and(|upload| upload.state != UploadState::Complete)
+    }
+
     /// Returns the backup that the volume was restored from.
     pub fn restored_from(&self) -> Option<RestoredFrom> {
         self.backups.as_ref()?.restored_from
@@ -146,6 +154,11 @@ pub struct ImageCapture {
 }
 
 impl Object {
+    /// Returns whether this is a volume whose upload is not complete.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        matches!(&self.detail, Detail::Volume(detail) if detail.is_incomplete())
+    }
+
     /// Returns the storage pool of a pooled volume.
     pub fn pool(&self) -> Option<&VolumePool> {
         if let Detail::Volume(detail) = &self.detail { detail.pool.as_deref() } else { None }

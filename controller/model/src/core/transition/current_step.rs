@@ -200,6 +200,9 @@ fn of_volume(object: &Object, volume: &VolumeDetail, is_used: impl Fn() -> bool)
     if volume.realised_size_gb.is_some() {
         return at(Step::GrowingVolume);
     }
+    if volume.is_incomplete() && volume.work.is_provisioned() {
+        return Some(CurrentStep { step: Step::UploadingVolume, since: object.modified_at });
+    }
     if !volume.work.is_done() || is_unmade(volume) {
         // Time spent waiting for the key does not count.
         return Some(CurrentStep {

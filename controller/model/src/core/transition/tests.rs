@@ -94,6 +94,13 @@ fn world_in_step(step: Step) -> (World, Urn) {
             world.deleted(&vm);
             vm
         }
+        Step::UploadingVolume => {
+            world.upgrade(6);
+            world.await_upload("new");
+            world.created(&instance("imported"), instance_spec("new"));
+            world.report("h1");
+            volume("new")
+        }
         Step::MaterialisingVolume => volume("boot"),
         Step::GrowingVolume => {
             world.updated(&volume("boot"), volume_spec(2));

@@ -76,6 +76,7 @@ pub(crate) enum MemberCondition {
     Migrating,
     AwaitsVolume,
     ChangingOffline,
+    Incomplete,
     Deleting,
     Locked,
     Failed,
@@ -96,6 +97,10 @@ impl MemberCondition {
             Self::ChangingOffline => {
                 message!("migration.member-changing", "{noun} {name} is being resized or rebuilt")
             }
+            Self::Incomplete => message!(
+                "migration.member-incomplete",
+                "{noun} {name} awaits the end of its upload; have its tenant finish the upload or delete it"
+            ),
             Self::Deleting => message!("migration.member-deleting", "{noun} {name} is being deleted"),
             Self::Locked => {
                 message!("migration.member-locked", "{noun} {name} is locked; have its tenant supply the key")

@@ -348,6 +348,7 @@ fn obstacle_from(state: &State, Conflict { activity, busy, .. }: Conflict<'_>) -
     match activity {
         _ if activity.is_migration() => member(MemberCondition::Migrating),
         Activity::Attaching => member(MemberCondition::AwaitsVolume),
+        Activity::Uploading => member(MemberCondition::Incomplete),
         Activity::ImageAwaitingStop => MoveObstacle::ImageAwaitsStop(busy.urn.clone()),
         Activity::DetachingOverdue => {
             let volume = state.held_volume(busy).unwrap_or_default();

@@ -124,6 +124,7 @@ impl Tx {
         if is_replaced
             || has_source
             || detail.content.is_some()
+            || detail.upload.is_some()
             || detail.work.placement().is_some()
             || in_use
         {
@@ -149,7 +150,7 @@ impl Tx {
         let mut object = (*before).clone();
         let Detail::Volume(volume) = &mut object.detail else { return };
         let current = report.generation == volume.work.generation() || planted("generation-ignored");
-        if !current {
+        if !current || self.end_verification(&before, report) {
             return;
         }
         let observed = self.observed_state(&volume.work, volume.work.generation(), report.failure.as_ref());

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use rempart_api::fleet::VolumePool;
 use rempart_api::storage::{BlobFormat, BlobSpec, BlockStorageSpec, BootMode, VolumeLimits};
+use rempart_api::upload::UploadState;
 use rempart_api::{Reference, Urn};
 use uuid::Uuid;
 
@@ -52,10 +53,23 @@ pub struct DesiredVolume {
     pub starts_with_new_tpm: bool,
     /// The TPM state that the volume is created with.
     pub imported_tpm: Option<Box<ImportedTpm>>,
+    /// The state of the upload into the volume, with its checksum once all blocks have arrived.
+    pub upload: Option<DesiredUpload>,
     /// The request that last changed this; for logs.
     pub request_id: Option<Uuid>,
     /// Data for recreating the resource.
     pub origin: ResourceOrigin,
+}
+
+/// An upload into a volume, without the progress that does not concern its host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DesiredUpload {
+    /// The host accepts blocks.
+    Open,
+    /// The host compares the volume with this checksum.
+    Verifying(String),
+    /// The volume has matched this checksum.
+    Complete(String),
 }
 
 /// Resource data that the host does not need but stores, so that it can report it if the resource is lost.
@@ -104,6 +118,11 @@ impl State {
             // A recovery restores the volume's own backup, whose TPM it must keep.
             starts_with_new_tpm: super::tpm::wants_new_tpm(&object.extensions) && !volume.has_tpm,
             imported_tpm: volume.imported_tpm.clone(),
+            upload: volume.upload.as_deref().map(|upload| match (upload.state, &upload.checkpoint) {
+                (UploadState::Verifying, Some(last)) => DesiredUpload::Verifying(last.checksum.clone()),
+                (UploadState::Complete, Some(last)) => DesiredUpload::Complete(last.checksum.clone()),
+                _ => DesiredUpload::Open,
+            }),
             request_id: volume.work.request_id(),
             origin: ResourceOrigin {
                 urn: object.urn.clone(),

@@ -19,7 +19,8 @@ pub(crate) fn explain_volume(
     volume: &VolumeDetail,
     explain_move: impl FnOnce() -> Option<Explanation>,
 ) -> Option<Explanation> {
-    let placement = volume.work.placement()?;
+    let explain_upload = || super::upload::explain(object, volume);
+    let Some(placement) = volume.work.placement() else { return explain_upload() };
     if let Some(failure) = volume.work.observed().obstacle() {
         let suffix = if volume.gone { Message::default() } else { RETRY_SUFFIX };
         return Some(explain_failure(&placement.host, failure, suffix));
@@ -35,6 +36,9 @@ pub(crate) fn explain_volume(
                 user.urn
             ));
             return Some(Explanation::shared("WaitsForGuest", message));
+        }
+        if let Some(upload) = explain_upload() {
+            return explain_host_problem(state, &placement.host).or(Some(upload));
         }
         let from = volume.realised_size_gb?;
         return explain_host_problem(state, &placement.host).or_else(|| {

@@ -5,7 +5,9 @@ use crate::core::object::{Object, SnapshotState};
 use crate::core::state::State;
 
 /// The reasons that a missing key replaces: waits that it prolongs, and hints to restart a guest that could not start again.
-const REPLACED: [&str; 8] = [
+const REPLACED: [&str; 10] = [
+    "AwaitingUpload",
+    "VerifyingUpload",
     "AwaitingMigration",
     "BeingTaken",
     "BeingStored",

@@ -56,6 +56,7 @@ impl State {
         volume.pool().is_some_and(|pool| pool.made)
             && detail.work.is_done()
             && detail.capture.is_none()
+            && !detail.is_incomplete()
             && !self.is_in_unfinished_migration(volume.uid)
             && !self.referrers(&volume.urn).any(|user| self.keeps_host_busy(user))
     }

@@ -2,6 +2,7 @@ use std::process::Command;
 
 use super::*;
 use crate::commands::image::archive_members;
+use crate::commands::import::stream::{BlockSource as _, BlockWriter};
 
 /// A directory `vm` with a disk of 2 MiB in `disk.raw`, beside a file `secret` that must never be read.
 struct Directory(tempfile::TempDir);
@@ -36,6 +37,9 @@ impl Directory {
             &FileReference { location: name.into(), names: vec![name.into()], ..reference },
         )?;
         assert_eq!(data.inspect(&Screen::new(), 2 << 20).await?, 2 << 20, "{name}");
+        let disk = data.stream(&Screen::new(), 2 << 20).await?;
+        assert!(!matches!(disk.reader, DiskReader::Qemu { _staged: Some(_), .. }), "{name} was copied");
+        disk.read(&mut [BlockWriter::expecting(&std::fs::read(vm.join("disk.raw")).unwrap())])?;
         let file = data.prepare(&Screen::new(), 2 << 20).await?;
         let mut compare = Command::new("qemu-img");
         compare
@@ -125,7 +129,7 @@ async fn files_outside_the_directory_and_incomplete_disks_are_refused() {
         tar -cf cut.ova stream.vmdk; split -d -a 9 -b 100000 disk.raw gap.raw.; split -d -a 9 -b 100000 disk.raw end.raw.
         rm gap.raw.000000001 end.raw.000000020; truncate -s 200k cut.ova split-s001.vmdk flat-flat.vmdk sparse.vmdk stream.vmdk
         qemu-img convert -f raw -O qcow2 disk.raw cut.qcow2; cp disk.raw cut.raw; truncate -s 1M cut.qcow2 cut.raw
-        head -c 69M /dev/zero | zstd >bomb.vmdk",
+        gzip <stream.vmdk >inner.vmdk; head -c 69M /dev/zero | zstd >bomb.vmdk",
     );
     for (name, word) in [
         ("../secret", "is not in"),
@@ -145,6 +149,7 @@ async fn files_outside_the_directory_and_incomplete_disks_are_refused() {
         ("flat.vmdk", "truncated"),
         ("sparse.vmdk", "truncated"),
         ("stream.vmdk", "the file is complete"),
+        ("inner.vmdk", "truncated"),
         ("cut.ova:stream.vmdk", "truncated"),
         ("cut.qcow2", "truncated"),
         ("cut.raw", "truncated"),

@@ -13,6 +13,7 @@ impl World {
         let item = |urn: &Urn| {
             let is_instance = urn.kind() == Kind::Instance;
             InventoryItem {
+                uploaded: None,
                 uid: self.get(urn).uid,
                 sort: if is_instance { InventoryKind::Instance } else { InventoryKind::Volume },
                 here: true,
