@@ -41,12 +41,15 @@ use crate::plumbing::session::{Session, Settings, full_name};
           rempart import appliance.ova -w demo --dry-run
           rempart import mail/mail.vmx --map-network Backend=office --omit scsi0:2
           rempart import vzdump-qemu-100.vma.zst --name db-1
+          rempart import vsphere://root@esx-1.example
+          rempart import vsphere://root@esx-1.example --all --map-network Backend=office
 
 Existing resources are never changed. Imported instances are off: start them with rempart start NAME.
 To resume an interrupted import, repeat the command.")]
 pub(crate) struct Import {
-    /// Directory written by rempart export, appliance (.ova, .ovf), VMware guest (.vmx), Proxmox guest (.conf, .vma) or libvirt domain
-    #[arg(value_name = "DIRECTORY|FILE")]
+    /// Directory written by rempart export, appliance (.ova, .ovf), VMware guest (.vmx), Proxmox guest (.conf, .vma), libvirt domain,
+    /// or vsphere://USER@HOST, with the password in VSPHERE_PASSWORD or at a prompt
+    #[arg(value_name = "DIRECTORY|FILE|SERVER")]
     from: PathBuf,
     /// Also create backup schedules; they start immediately, and delete backups beyond their retention
     #[arg(long)]
@@ -69,13 +72,11 @@ pub(crate) async fn run(session: &Session<'_>, import: &Import, workspace: Optio
         .screen
         .if_interrupted("Interrupted. Resources created so far are kept; repeat the command to resume.");
     let result = if import.from.is_dir() {
-        from_directory(session, import, workspace).await?
+        Some(from_directory(session, import, workspace).await?)
     } else {
         foreign::run(session, import).await?
     };
-    if session.screen.shows_tables() {
-        return Ok(());
-    }
+    let Some(result) = result.filter(|_| !session.screen.shows_tables()) else { return Ok(()) };
     let all = result.iter().map(|(urn, is_new)| json!({ "ref": urn.to_string(), "new": is_new }));
     output::value(session.screen, &all.collect::<Vec<_>>())
 }

@@ -16,6 +16,8 @@ pub(crate) const SHARED_DISK: &str = "it is shared with other guests";
 pub struct Guest {
     /// The display name, which may be any text, or empty.
     pub name: String,
+    /// The id that tells it from the other guests of its server; empty for a guest in a file.
+    pub id: String,
     /// Number of vCPUs.
     pub vcpus: u32,
     /// Size of its memory.

@@ -13,7 +13,8 @@ mod proxmox;
 pub mod vma;
 pub mod vmdk;
 mod vmx;
-mod xml;
+pub mod vsphere;
+pub mod xml;
 
 #[cfg(test)]
 mod tests;
@@ -44,6 +45,8 @@ pub enum DefinitionFormat {
     Proxmox,
     /// The XML of a libvirt domain.
     Libvirt,
+    /// The configurations that a vCenter or ESXi server reports.
+    Vsphere,
 }
 
 /// The content of a definition.

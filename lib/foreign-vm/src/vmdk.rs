@@ -90,7 +90,8 @@ impl Descriptor {
         }
         let id = |key| u32::from_str_radix(settings.get(key), 16).unwrap_or(NO_PARENT);
         let parent = match (settings.get("parentfilenamehint"), id("parentcid")) {
-            ("", NO_PARENT) => None,
+            // Some programs write 0 instead.
+            ("", NO_PARENT | 0) => None,
             ("", _) => return Err("it is a snapshot that does not name its parent".to_owned()),
             (path, id) => Some((path.to_owned(), id)),
         };

@@ -1,4 +1,4 @@
-//! A minimal XML tree, sufficient for virtual machine definitions. External entities are never resolved.
+//! A minimal XML tree, sufficient for virtual machine definitions and for the responses of vSphere. External entities are never resolved.
 
 use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
@@ -10,16 +10,19 @@ const MAX_ATTRIBUTES: usize = 256;
 
 /// An XML element.
 #[derive(Debug, Default, Clone, PartialEq)]
-pub(crate) struct Element {
-    pub(crate) name: String,
+pub struct Element {
+    /// The name, without its namespace prefix.
+    pub name: String,
     attributes: Vec<(String, String)>,
-    pub(crate) text: String,
-    pub(crate) children: Vec<Element>,
+    /// The text, without surrounding white space.
+    pub text: String,
+    /// The child elements.
+    pub children: Vec<Element>,
 }
 
 impl Element {
     /// Parses `text`, and returns its root element.
-    pub(crate) fn parse(text: &str) -> Result<Element, String> {
+    pub fn parse(text: &str) -> Result<Element, String> {
         let mut reader = Reader::from_str(text);
         let mut open = vec![Element::default()];
         loop {
@@ -78,27 +81,27 @@ impl Element {
     }
 
     /// Returns an attribute; empty if it is absent.
-    pub(crate) fn attribute(&self, name: &str) -> &str {
+    pub fn attribute(&self, name: &str) -> &str {
         self.attributes.iter().find(|(key, _)| key == name).map_or("", |(_, value)| value)
     }
 
     /// Returns the first child of that name.
-    pub(crate) fn child(&self, name: &str) -> Option<&Element> {
+    pub fn child(&self, name: &str) -> Option<&Element> {
         self.children.iter().find(|child| child.name == name)
     }
 
     /// Returns the children of that name.
-    pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Element> {
+    pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Element> {
         self.children.iter().filter(move |child| child.name == name)
     }
 
     /// Returns the text of the first child of that name; empty if there is none.
-    pub(crate) fn text_of(&self, name: &str) -> &str {
+    pub fn text_of(&self, name: &str) -> &str {
         self.child(name).map_or("", |child| &child.text)
     }
 
     /// Returns all elements of that name below this one, in document order.
-    pub(crate) fn descendants(&self, name: &str) -> Vec<&Element> {
+    pub fn descendants(&self, name: &str) -> Vec<&Element> {
         let (mut found, mut open) = (Vec::new(), self.children.iter().rev().collect::<Vec<_>>());
         while let Some(next) = open.pop() {
             found.extend(Some(next).filter(|next| next.name == name));
@@ -108,7 +111,7 @@ impl Element {
     }
 
     /// Returns an attribute of the first child of that name; empty if either is absent.
-    pub(crate) fn of_child(&self, name: &str, attribute: &str) -> &str {
+    pub fn of_child(&self, name: &str, attribute: &str) -> &str {
         self.child(name).map_or("", |child| child.attribute(attribute))
     }
 }

@@ -25,6 +25,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("rempart-foreign-vm", &[]),
     ("rempart-block-stream", &[]),
     ("rempart-nbd", &[]),
+    ("rempart-vsphere", &["rempart-foreign-vm", "rempart-tls-verifier"]),
     ("rempart-test-runner", &[]),
     // It uses no code of these crates, and only enables their features.
     (
@@ -86,6 +87,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "rempart-foreign-vm",
             "rempart-mcp",
             "rempart-nbd",
+            "rempart-vsphere",
         ],
     ),
     ("rempart-terraform", &["rempart-api", "rempart-tls-verifier"]),

@@ -208,7 +208,8 @@ async fn imports_compared_with_qemu_img() {
          qemu-img convert -f raw -O vmdk -o subformat=streamOptimized flat.raw exported.vmdk; sync",
     );
     for (name, file, format) in [("flat", "flat.raw", "raw"), ("exported", "exported.vmdk", "vmdk")] {
-        std::fs::write(home.join("1.conf"), format!("name: {name}\nmemory: 512\nvirtio0: a:{file}\n")).expect("written");
+        std::fs::write(home.join("1.conf"), format!("name: {name}\nmemory: 512\nvirtio0: a:{file}\n"))
+            .expect("written");
         let mut pairs = Vec::new();
         for round in 0..3 {
             let ours = seconds(async {

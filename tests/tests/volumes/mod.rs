@@ -20,6 +20,7 @@ mod rescue;
 mod streaming;
 mod tpm;
 mod tracking;
+mod vsphere;
 mod windows;
 
 use std::io::Write as _;

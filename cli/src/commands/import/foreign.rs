@@ -33,6 +33,7 @@ mod options;
 mod source;
 mod vmdk;
 mod volumes;
+mod vsphere;
 
 /// What all guests of an import share.
 struct Context<'a> {
@@ -49,24 +50,37 @@ struct Context<'a> {
     streams: bool,
 }
 
-pub(super) async fn run(session: &Session<'_>, import: &Import) -> Result<Vec<(Urn, bool)>> {
+/// Returns the resources of the import, and whether each is new; `None` after a list of guests.
+pub(super) async fn run(session: &Session<'_>, import: &Import) -> Result<Option<Vec<(Urn, bool)>>> {
+    if let Some(address) = vsphere::address(import)? {
+        return vsphere::run(session, import, address).await;
+    }
     let options = &import.guests;
     let source = Source::open(&import.from, options.deployment_option.as_deref()).await?;
-    let guests = options.select(&source)?;
-    let is_several = guests.len() > 1;
+    let guests = options.adjust_all(&source, options.choose(&source)?)?;
+    import_guests(&Context::fetch(session, &source, options).await?, import, guests).await.map(Some)
+}
+
+async fn import_guests(
+    context: &Context<'_>,
+    import: &Import,
+    guests: Vec<(String, Guest)>,
+) -> Result<Vec<(Urn, bool)>> {
+    let Context { session, source, .. } = *context;
+    let is_several = guests.len() > 1 || import.guests.all;
     let (mut wanted, mut result) = (Vec::<(Urn, Guest)>::new(), Vec::new());
-    let is_own = |view: &ResourceView| {
-        view.annotations.as_ref().and_then(|all| all.get(SOURCE_ANNOTATION)) == Some(&source.mark)
-    };
     for (name, guest) in guests {
         let urn = session.urn(Kind::Instance, &name)?;
         match session.find(&urn).await? {
             None => wanted.push((urn, guest)),
-            Some(view) if is_own(&view) && has_incomplete_volume(session, &urn, &view).await? => {
+            Some(view)
+                if source.is_origin_of(&guest, &view)
+                    && has_incomplete_volume(session, &urn, &view).await? =>
+            {
                 wanted.push((urn, guest))
             }
             // An interrupted import has completed this guest.
-            Some(view) if is_several && is_own(&view) => {
+            Some(view) if is_several && source.is_origin_of(&guest, &view) => {
                 print_line(session, &format!("{} has already been imported", full_name(&urn)))?;
                 result.push((urn, false));
             }
@@ -84,21 +98,30 @@ pub(super) async fn run(session: &Session<'_>, import: &Import) -> Result<Vec<(U
             }
         }
     }
-    let context = Context::fetch(session, &source, options).await?;
     if let Some(line) = source.describe_option() {
         print_line(session, &line)?;
     }
     let (mut instances, mut obstacles) = (Vec::new(), Vec::new());
     for (urn, guest) in wanted {
-        let mut instance = PlannedInstance::new(&context, urn, guest, &mut obstacles).await?;
-        mark_as_imported(&mut instance.body, &source.mark);
+        let mut instance = PlannedInstance::new(context, urn, guest, &mut obstacles).await?;
+        mark_as_imported(&mut instance.body, &source.mark_of(&instance.guest));
         instances.push(instance);
     }
     if !obstacles.is_empty() {
         return Err(Failure::usage(obstacles.join("\n")));
     }
-    network::check(&context, &mut instances).await?;
-    check(&context, &instances).await?;
+    // One refused or unreadable guest must not hold up the others, in an import that runs overnight.
+    let mut failures = Vec::new();
+    if import.guests.all {
+        for mut instance in std::mem::take(&mut instances) {
+            match check_with_nics(context, std::slice::from_mut(&mut instance)).await {
+                Ok(()) => instances.push(instance),
+                Err(failure) => failures.push(failure),
+            }
+        }
+    }
+    // Quotas and MAC addresses can also conflict between the guests.
+    check_with_nics(context, &mut instances).await?;
 
     // A dry run reads the whole backup too, because only its end shows whether it is complete.
     let mut unpacked = BTreeMap::new();
@@ -108,24 +131,32 @@ pub(super) async fn run(session: &Session<'_>, import: &Import) -> Result<Vec<(U
         unpacked = backup.unpack(session.screen, devices.collect::<BTreeSet<_>>(), is_whole).await?;
     }
     for instance in &mut instances {
-        if firmware::keep(&context, instance, &unpacked).await? {
-            check(&context, std::slice::from_ref(instance)).await?;
+        if firmware::keep(context, instance, &unpacked).await? {
+            check(context, std::slice::from_ref(instance)).await?;
         }
     }
     for instance in instances {
         result.extend(instance.writes().map(|(urn, _)| (urn.clone(), true)));
         if !import.dry_run {
-            instance.create(&context, &mut unpacked).await?;
+            failures.extend(instance.create(context, &mut unpacked).await.err());
         }
     }
-    Ok(result)
+    let join =
+        |first: Failure, next: Failure| Failure { text: format!("{}\n{}", first.text, next.text), ..first };
+    failures.into_iter().reduce(join).map_or(Ok(result), Err)
+}
+
+/// Returns the volumes of an instance, the boot volume first.
+fn volumes_of<'a>(urn: &'a Urn, instance: &'a ResourceView) -> impl Iterator<Item = Urn> + 'a {
+    let devices = [&instance.spec["bootVolume"]]
+        .into_iter()
+        .chain(instance.spec["dataVolumes"].as_array().into_iter().flatten());
+    devices.filter_map(|device| referred(&device["deviceRef"], Kind::BlockStorage, urn))
 }
 
 /// Returns whether the upload into one of an instance's volumes is not complete.
 async fn has_incomplete_volume(session: &Session<'_>, urn: &Urn, instance: &ResourceView) -> Result<bool> {
-    let devices =
-        instance.spec["dataVolumes"].as_array().into_iter().flatten().chain([&instance.spec["bootVolume"]]);
-    for volume in devices.filter_map(|device| referred(&device["deviceRef"], Kind::BlockStorage, urn)) {
+    for volume in volumes_of(urn, instance) {
         if VolumeUpload::of(&session.get(&volume).await?)
             .is_some_and(|upload| upload.state != UploadState::Complete)
         {
@@ -133,6 +164,11 @@ async fn has_incomplete_volume(session: &Session<'_>, urn: &Urn, instance: &Reso
         }
     }
     Ok(false)
+}
+
+async fn check_with_nics(context: &Context<'_>, instances: &mut [PlannedInstance]) -> Result<()> {
+    network::check(context, instances).await?;
+    check(context, instances).await
 }
 
 /// Fails if the server would refuse one of the volumes or instances.

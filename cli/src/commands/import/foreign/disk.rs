@@ -200,6 +200,12 @@ impl DiskData {
 
     /// Opens the disk for streaming. Only a sequential file whose format needs random access is copied first.
     pub(super) async fn stream(&self, screen: &Screen, capacity_bytes: u64) -> Result<LocalDisk> {
+        if !self.chunks[0].path.is_file() {
+            screen.note(&format!(
+                "warning: {} is a device, so the import cannot tell whether a running guest changes it",
+                self.name
+            ));
+        }
         let reader = match self.sequential_reader()? {
             Some(reader) => reader,
             None if !has_qemu_nbd() => DiskReader::Raw,

@@ -9,13 +9,13 @@ use super::backup::{Backup, Unpacked};
 use super::disk::MAX_STATE_BYTES;
 use super::network::{self, MAX_NICS, PlannedNic};
 use super::volumes::{self, Origin, PlannedVolume};
-use super::{Context, firmware, hardware};
+use super::{Context, firmware, hardware, volumes_of};
 use crate::args::WaitOptions;
 use crate::commands::import::{check_owned, identity, set_entry};
 use crate::commands::launch::find_sku;
-use crate::plumbing::failure::Result;
+use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::full_name;
+use crate::plumbing::session::{full_name, referred};
 use crate::plumbing::wait::{self, Goal};
 
 /// Seconds to wait until an instance has a host, and that has created its volumes.
@@ -214,11 +214,38 @@ impl PlannedInstance {
         ids
     }
 
+    /// Refuses to resume an import whose options gave the instance other disks, or another size.
+    async fn check_same_plan(&self, context: &Context<'_>) -> Result<()> {
+        let Some(existing) = context.session.find(&self.urn).await? else { return Ok(()) };
+        let sku = |spec: &Value| {
+            referred(&spec["skuRef"], Kind::InstanceSku, &self.urn).map(|sku| sku.name().to_owned())
+        };
+        let mut is_same = sku(&existing.spec) == sku(&self.body["spec"])
+            && volumes_of(&self.urn, &existing).eq(self.volumes.iter().map(|volume| volume.urn.clone()));
+        for volume in &self.volumes {
+            is_same = is_same
+                && context.session.get(&volume.urn).await?.spec["sizeGB"] == volume.body["spec"]["sizeGB"];
+        }
+        if is_same {
+            return Ok(());
+        }
+        Err(Failure::new(
+            Exit::Refused,
+            format!("the import of {} began with other disks or another SKU", full_name(&self.urn)),
+        )
+        .next(format!(
+            "Repeat it with the same options, or start again after rempart remove {}",
+            self.urn.name()
+        )))
+    }
+
     pub(super) async fn create(mut self, context: &Context<'_>, unpacked: &mut Unpacked) -> Result<()> {
+        let mark = context.source.mark_of(&self.guest);
+        self.check_same_plan(context).await?;
         // The NICs come before the slow uploads, because they may be refused.
         network::create(context, &mut self).await?;
         for volume in &mut self.volumes {
-            volume.create(context, self.guest.uefi, unpacked).await?;
+            volume.create(context, &self.guest, unpacked).await?;
         }
         let streamed: Vec<_> = self.volumes.iter().filter(|volume| volume.is_streamed).collect();
         if streamed.is_empty() {
@@ -226,7 +253,7 @@ impl PlannedInstance {
         } else {
             // The instance comes before the data, because its placement chooses the host of its volumes.
             if let Some(existing) = context.session.create_or_find(&self.urn, &self.body).await? {
-                check_owned(&self.urn, &existing, &context.source.mark)?;
+                check_owned(&self.urn, &existing, &mark)?;
             }
             let fill = async {
                 let options = WaitOptions { no_wait: false, timeout: Some(HOST_TIMEOUT_S) };

@@ -13,6 +13,9 @@ use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::screen::sanitise;
 
+/// Maximum number of values that an error lists.
+const MAX_CHOICES: usize = 20;
+
 /// The options of `import` for the guests of another hypervisor.
 #[derive(Debug, Default, PartialEq, clap::Args)]
 #[command(next_help_heading = "Guests of other hypervisors")]
@@ -20,9 +23,15 @@ pub(crate) struct GuestOptions {
     /// Name of the instance; defaults to the name in the file
     #[arg(long, value_parser = argument::name)]
     name: Option<String>,
-    /// Import only this guest of an appliance; can be repeated
+    /// Import only this guest of an appliance or server; can be repeated
     #[arg(long, value_name = "NAME")]
     guest: Vec<String>,
+    /// Import every guest of a server that nothing blocks
+    #[arg(long, conflicts_with_all = ["guest", "name", "address", "disk", "omit", "boot_disk"])]
+    pub(super) all: bool,
+    /// Trust the server's certificate if it has this SHA-256 or SHA-1 thumbprint
+    #[arg(long, value_name = "HEX")]
+    pub(super) thumbprint: Option<rempart_vsphere::Thumbprint>,
     /// Deployment option of an appliance, instead of its default
     #[arg(long, value_name = "ID")]
     pub(super) deployment_option: Option<String>,
@@ -97,7 +106,9 @@ fn check_known<'a>(option: &str, value: &str, known: impl IntoIterator<Item = &'
     if known.iter().any(|name| name.eq_ignore_ascii_case(value)) {
         return Ok(());
     }
-    let names: Vec<String> = known.iter().map(|name| sanitise(&format!("{name:?}"))).collect();
+    let mut names: Vec<String> =
+        known.iter().take(MAX_CHOICES).map(|name| sanitise(&format!("{name:?}"))).collect();
+    names.extend((known.len() > MAX_CHOICES).then(|| format!("{} others", known.len() - MAX_CHOICES)));
     let next = if names.is_empty() {
         "Omit the option".to_owned()
     } else {
@@ -107,22 +118,45 @@ fn check_known<'a>(option: &str, value: &str, known: impl IntoIterator<Item = &'
 }
 
 impl GuestOptions {
-    /// Returns the chosen guests with the names of their instances, as the options change them.
-    pub(super) fn select(&self, source: &Source) -> Result<Vec<(String, Guest)>> {
+    /// Returns whether the user has named the guests to import.
+    pub(super) fn names_guests(&self) -> bool {
+        !self.guest.is_empty()
+    }
+
+    /// Returns the chosen guests, with the default names of their instances.
+    pub(super) fn choose(&self, source: &Source) -> Result<Vec<(String, Guest)>> {
         let all = &source.definition.guests;
         let mut guests: Vec<_> =
             instance_names(all, &source.path).into_iter().zip(all.iter().cloned()).collect();
         for wanted in &self.guest {
             check_known("--guest", wanted, guests.iter().flat_map(|(name, guest)| [name, &guest.name]))?;
         }
-        let is_wanted = |name: &String| {
-            self.guest.is_empty() || self.guest.iter().any(|wanted| wanted.eq_ignore_ascii_case(name))
+        // Guests can share their name, so that of an instance takes precedence.
+        let names: BTreeSet<String> = guests.iter().map(|(name, _)| name.clone()).collect();
+        let is_chosen = |wanted: &String, name: &str, guest: &Guest| {
+            wanted.eq_ignore_ascii_case(if names.contains(&wanted.to_lowercase()) {
+                name
+            } else {
+                &guest.name
+            })
         };
-        guests.retain(|(name, guest)| is_wanted(name) || is_wanted(&guest.name));
-        let nics = || guests.iter().flat_map(|(_, guest)| &guest.nics);
+        guests.retain(|(name, guest)| {
+            self.guest.is_empty() || self.guest.iter().any(|wanted| is_chosen(wanted, name, guest))
+        });
+        // One mapping serves all imports from a source.
+        let nics = || all.iter().flat_map(|guest| &guest.nics);
         for (from, _) in &self.map_network {
             check_known("--map-network", from, nics().flat_map(|nic| [&nic.label, &nic.network]))?;
         }
+        Ok(guests)
+    }
+
+    /// Returns the guests and their names as the options change them.
+    pub(super) fn adjust_all(
+        &self,
+        source: &Source,
+        mut guests: Vec<(String, Guest)>,
+    ) -> Result<Vec<(String, Guest)>> {
         if guests.len() > 1
             && (self.name.is_some()
                 || self.boot_disk.is_some()

@@ -2,15 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
+use rempart_api::ResourceView;
 use rempart_api::hardware::HardwareProfile;
-use rempart_foreign_vm::{Definition, DefinitionFormat, MAX_TEXT_BYTES};
+use rempart_foreign_vm::{Definition, DefinitionFormat, Guest, MAX_TEXT_BYTES};
 use sha2::{Digest as _, Sha256};
 
 use super::backup::Backup;
 use super::files::FileSet;
 use super::hardware;
+use super::vsphere::Inventory;
 use crate::commands::export::hex;
 use crate::commands::image::{Content, Segment, archive_members, has_extension};
+use crate::commands::import::SOURCE_ANNOTATION;
 use crate::commands::import::volume::mark_of;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::input;
@@ -24,10 +27,11 @@ const UNTRUSTED_EXTENSIONS: [&str; 10] =
 pub(super) struct Source {
     pub(super) path: PathBuf,
     pub(super) definition: Definition,
-    /// Identifies the resources that an import created from this definition.
+    /// The digest of the definition, if that is a file.
     pub(super) mark: String,
     pub(super) files: FileSet,
     pub(super) backup: Option<Backup>,
+    pub(super) server: Option<Inventory>,
 }
 
 /// Returns the failure for a source that cannot be imported.
@@ -87,7 +91,18 @@ impl Source {
             mark: mark_of(&hex(&Sha256::digest(&bytes))),
             files,
             backup,
+            server: None,
         })
+    }
+
+    /// Returns the mark of the resources that an import creates for a guest.
+    pub(super) fn mark_of(&self, guest: &Guest) -> String {
+        if guest.id.is_empty() { self.mark.clone() } else { mark_of(&hex(&Sha256::digest(&guest.id))) }
+    }
+
+    /// Returns whether an import has created `instance` from this guest.
+    pub(super) fn is_origin_of(&self, guest: &Guest, instance: &ResourceView) -> bool {
+        instance.annotations.as_ref().and_then(|all| all.get(SOURCE_ANNOTATION)) == Some(&self.mark_of(guest))
     }
 
     /// Returns the line of the plan that names the deployment option, if the source has any.

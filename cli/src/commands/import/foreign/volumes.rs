@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::Context;
 use super::backup::{BackupDisks, Unpacked};
 use super::disk::DiskData;
+use super::vsphere::RemoteDisk;
 use crate::commands::image::{DiskFile, QemuImage, Segment};
 use crate::commands::import::volume::{self, VolumeContent};
 use crate::commands::import::{check_owned, set_entry, stream};
@@ -23,6 +24,7 @@ pub(super) enum Origin {
     File(DiskData),
     /// The id of a device in the backup.
     Backup(u8),
+    Server(RemoteDisk),
 }
 
 /// A volume that an import creates.
@@ -38,7 +40,7 @@ pub(super) struct PlannedVolume {
 }
 
 /// Returns the place and the size of a disk's content, or the reason why it cannot be imported.
-async fn locate(context: &Context<'_>, disk: &Disk) -> Result<(Origin, u64)> {
+async fn locate(context: &Context<'_>, guest: &Guest, disk: &Disk) -> Result<(Origin, u64)> {
     let backup = context.source.backup.as_ref();
     let in_backup = backup.zip(disk.file.as_ref()).and_then(|(backup, file)| backup.device(file));
     let data = match (context.options.file_of(&disk.label), in_backup, &disk.obstacle, &disk.file) {
@@ -48,7 +50,12 @@ async fn locate(context: &Context<'_>, disk: &Disk) -> Result<(Origin, u64)> {
         (.., Some(obstacle), _) => return Err(Failure::usage(obstacle)),
         (.., None) => return Ok((Origin::Empty, disk.capacity_bytes)),
         _ if backup.is_some() => return Err(Failure::usage("it is not in the backup")),
-        (.., Some(file)) => DiskData::find(&context.source.files, file)?,
+        (.., Some(file)) => {
+            match context.source.server.as_ref().and_then(|server| server.disk(guest, disk)) {
+                Some(remote) => return Ok((Origin::Server(remote), disk.capacity_bytes)),
+                None => DiskData::find(&context.source.files, file)?,
+            }
+        }
     };
     let size_bytes = data.inspect(context.session.screen, disk.capacity_bytes).await?;
     Ok((Origin::File(data), size_bytes))
@@ -64,7 +71,7 @@ impl PlannedVolume {
         earlier: &[PlannedVolume],
     ) -> Result<PlannedVolume> {
         let disk = guest.disks[position].clone();
-        let (origin, size_bytes) = locate(context, &disk).await?;
+        let (origin, size_bytes) = locate(context, guest, &disk).await?;
         // Disks on different datastores often have the same file name, so copying them into one directory loses one of them.
         let location = |disk: &Disk| disk.file.as_ref().map(|file| file.location.clone());
         let has_same_file = |other: &&PlannedVolume| match (&other.origin, &origin) {
@@ -87,13 +94,13 @@ impl PlannedVolume {
             &mut body,
             size_bytes.max(disk.capacity_bytes),
             guest.uefi,
-            &context.source.mark,
+            &context.source.mark_of(guest),
             context.keeps_identity,
         );
         let is_streamed = match &origin {
             Origin::Empty => false,
             Origin::File(data) => context.streams && data.can_stream()?,
-            Origin::Backup(_) => context.streams,
+            Origin::Backup(_) | Origin::Server(_) => context.streams,
         };
         if is_streamed {
             set_entry(&mut body, "extensions", UPLOAD, "on");
@@ -106,6 +113,7 @@ impl PlannedVolume {
         let origin = match &self.origin {
             Origin::Empty => "without data".to_owned(),
             Origin::File(data) => format!("from {}", data.name),
+            Origin::Server(remote) => format!("from {}", remote.name),
             Origin::Backup(_) => "from the backup".to_owned(),
         };
         let (label, size_gb) = (&self.disk.label, &self.body["spec"]["sizeGB"]);
@@ -122,19 +130,19 @@ impl PlannedVolume {
     pub(super) async fn create(
         &mut self,
         context: &Context<'_>,
-        uefi: bool,
+        guest: &Guest,
         unpacked: &mut Unpacked,
     ) -> Result<()> {
-        let (session, screen) = (context.session, context.session.screen);
+        let (session, screen, mark) =
+            (context.session, context.session.screen, context.source.mark_of(guest));
         let file = match &self.origin {
             _ if self.is_streamed => {
                 let existing = session.create_or_find(&self.urn, &self.body).await?;
-                return existing
-                    .map_or(Ok(()), |existing| check_owned(&self.urn, &existing, &context.source.mark));
+                return existing.map_or(Ok(()), |existing| check_owned(&self.urn, &existing, &mark));
             }
-            Origin::Empty => {
+            Origin::Empty | Origin::Server(_) => {
                 return match session.create_or_find(&self.urn, &self.body).await? {
-                    Some(existing) => check_owned(&self.urn, &existing, &context.source.mark),
+                    Some(existing) => check_owned(&self.urn, &existing, &mark),
                     None => {
                         screen.note(&format!("Created {}.", full_name(&self.urn)));
                         Ok(())
@@ -151,7 +159,7 @@ impl PlannedVolume {
                 DiskFile::converted(screen, &QemuImage::single(&self.disk.label, "raw", &file)?).await?
             }
         };
-        let content = VolumeContent { sha256: file.digest(screen).await?, file, uefi };
+        let content = VolumeContent { sha256: file.digest(screen).await?, file, uefi: guest.uefi };
         content.describe(&mut self.body, context.keeps_identity);
         volume::create(session, &self.urn, &self.body, &content).await
     }
@@ -165,6 +173,9 @@ pub(super) async fn fill(context: &Context<'_>, volumes: &[&PlannedVolume]) -> R
             Origin::File(data) => {
                 let disk = data.stream(session.screen, volume.disk.capacity_bytes).await?;
                 stream::send(session, Arc::new(disk), std::slice::from_ref(&volume.urn)).await?;
+            }
+            Origin::Server(remote) => {
+                stream::send(session, Arc::new(remote.clone()), std::slice::from_ref(&volume.urn)).await?
             }
             Origin::Backup(id) => in_backup.push((*id, volume.urn.clone())),
             Origin::Empty => {}
