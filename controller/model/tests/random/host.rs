@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::Timestamp;
 use rempart_model::{
-    DesiredInstance, DesiredObject, DesiredVolume, Failure, InstanceReport, InventoryItem, InventoryKind,
-    MovedVolume, ObjectReport, OffCause, SnapshotsReport, State, TakenSnapshot, VolumeReport,
+    DesiredInstance, DesiredObject, DesiredUpload, DesiredVolume, Failure, InstanceReport, InventoryItem,
+    InventoryKind, MovedVolume, ObjectReport, OffCause, SnapshotsReport, State, TakenSnapshot, VolumeReport,
     is_epoch_of_a_move,
 };
 use uuid::Uuid;
@@ -288,6 +288,9 @@ impl SimulatedHost {
             if let DesiredObject::Volume(volume) = desired {
                 known.moved =
                     is_epoch_of_a_move(volume.epoch).then(|| MovedVolume { pool: volume.pool.clone() });
+                if let Some(DesiredUpload::Complete(checksum)) = &volume.upload {
+                    known.uploaded = Some(checksum.clone());
+                }
             }
             if let (DesiredObject::Instance(instance), Some(guest)) = (desired, self.guests.get(uid))
                 && !guest.running

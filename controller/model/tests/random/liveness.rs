@@ -13,7 +13,8 @@ use crate::world::World;
 /// in the second, together with their parents.
 const ROUNDS: usize = 3;
 
-/// The maximum with snapshots, backups, endpoints or pending changes. Each of their steps takes a round, and they hold other resources.
+/// The maximum with snapshots, backups, endpoints, uploads or pending changes. Each of their steps takes a round, and they hold
+/// other resources.
 const ROUNDS_WITH_COPIES: usize = 12;
 
 /// The maximum with migrations, which take about six rounds each and may be queued.
@@ -47,6 +48,7 @@ pub(crate) fn recover(world: &mut World) {
     let takes_steps = |object: &Arc<Object>| {
         matches!(object.urn.kind(), Kind::Snapshot | Kind::Backup | Kind::ModelEndpoint)
             || pending(object).is_some()
+            || matches!(&object.detail, Detail::Volume(volume) if volume.is_incomplete())
     };
     let rounds = if world.log.state.objects().any(takes_steps) { ROUNDS_WITH_COPIES } else { ROUNDS };
     let rounds = if world.has_migrations { ROUNDS_WITH_MIGRATIONS } else { rounds };
@@ -58,6 +60,9 @@ pub(crate) fn recover(world: &mut World) {
         (0..2).for_each(|pick| _ = world.reconcile_parts(pick));
         for _ in 0..world.log.state.waiting().count() {
             world.place_waiting();
+        }
+        for _ in world.open_uploads() {
+            world.checkpoint_upload(0, true);
         }
         drive_all(world, &hosts);
         world.check_copies();

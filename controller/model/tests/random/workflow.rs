@@ -2,6 +2,7 @@
 
 mod operation;
 mod request;
+mod upload;
 
 use std::cell::Cell;
 
@@ -27,7 +28,9 @@ use crate::spec::{blob, name_of_host, spec, urn};
 use crate::world::World;
 
 /// Events that the scenarios with workflows must cover.
-pub(crate) const EXERCISED: [&str; 36] = [
+pub(crate) const EXERCISED: [&str; 38] = [
+    "checkpoint",
+    "last checkpoint",
     "create-nat-gateway",
     "edit-routes",
     "serve",
@@ -201,6 +204,8 @@ impl World {
                     self.put_command(source.sibling(kind, &format!("c{}", pick % 3)), json!({field: source}));
                 let _ = self.propose(Command::Create(Box::new(put)));
             }
+            W::Import { pick } => self.begin_import(pick),
+            W::Checkpoint { pick, is_last } => self.checkpoint_upload(pick, is_last),
             W::DeleteExisting { kind, pick } => {
                 let Some(urn) = existing(&state, kind, pick) else { return };
                 let _ = self.propose(Command::Delete(deletion(urn)));

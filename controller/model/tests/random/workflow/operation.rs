@@ -27,6 +27,10 @@ pub(crate) enum WorkflowOperation {
     AttachOrDetach { pick: u8, volume: u8 },
     /// A snapshot or backup of an instance or volume is requested.
     Copy { kind: Kind, source: Kind, pick: u8 },
+    /// A stopped instance is created with a boot volume that awaits an upload.
+    Import { pick: u8 },
+    /// An upload reaches a checkpoint.
+    Checkpoint { pick: u8, is_last: bool },
     /// A plain DELETE.
     DeleteExisting { kind: Kind, pick: u8 },
     /// A host connects again, with this many CPUs.
@@ -86,6 +90,8 @@ fn workflow_event() -> impl Strategy<Value = WorkflowOperation> {
             .prop_map(|(kind, source, pick)| W::Copy { kind, source, pick }),
         22 => (select(vec![Instance, Instance, BlockStorage, Snapshot, Backup, Nic, PublicIp, SecurityGroup]), pick())
             .prop_map(|(kind, pick)| W::DeleteExisting { kind, pick }),
+        6 => pick().prop_map(|pick| W::Import { pick }),
+        10 => (pick(), any::<bool>()).prop_map(|(pick, is_last)| W::Checkpoint { pick, is_last }),
         6 => (0..2u8, select(vec![8u32, 20, 20])).prop_map(|(host, size)| W::HostReturns { host, size }),
         1 => Just(W::DeleteTenant),
     ]
