@@ -139,7 +139,7 @@ impl BatchStep {
             BatchStep::Resize { .. } => "resize",
             BatchStep::Rescue { .. } => "rescue",
             BatchStep::Unrescue(_) => "unrescue",
-            BatchStep::Checkpoint { .. } => "upload",
+            BatchStep::Checkpoint { .. } => "checkpoint-upload",
             BatchStep::ReplaceBootVolume { .. } => "rebuild",
             BatchStep::RollBack { .. } | BatchStep::RevertEndpoint { .. } => "restore",
         }
