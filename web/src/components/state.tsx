@@ -5,6 +5,7 @@ import { get } from "../api/call";
 import { explainPath } from "../api/path";
 import { isProtected } from "../api/protection";
 import type { Instance, MessageId, Resource, Standing, Status, Volume } from "../api/resource";
+import { unfinishedUpload } from "../api/uploads";
 import { ApiMessage } from "../messages";
 import { t } from "../locales";
 import { ago } from "./format";
@@ -16,6 +17,8 @@ export function stateOf(view: Any): { label: string; tone: Tone } {
   const power = (view as unknown as Instance).status?.powerState;
   const state = view.metadata.deletedAt ? "deleting" : (view.status?.state ?? "active");
   if (state === "active" && power) return { label: t.power[power], tone: power === "on" ? "good" : "off" };
+  const upload = unfinishedUpload(view as Volume);
+  if (upload && state === "active") return { label: t.uploadStates[upload], tone: upload === "mismatch" ? "bad" : "busy" };
   const tone = state === "active" ? "good" : state === "error" ? "bad" : "busy";
   return { label: t.states[state], tone };
 }

@@ -165,6 +165,7 @@ export const en = {
   },
   inRescueMode: "rescue mode",
   volumeLocked: "locked",
+  uploadStates: { receiving: "upload incomplete", verifying: "verifying upload", mismatch: "checksum mismatch" },
   protectedFromDeletion: "protected",
   hardware: "Hardware",
   hardwareProfiles: {
@@ -205,6 +206,7 @@ export const en = {
     upgradeInProgress: "The platform is being upgraded. This operation will be available once the upgrade has finished.",
     planChanged: "Nothing was done, because the affected resources have changed. Review the updated list and confirm again.",
     alreadyRunning: "The instance is already running.",
+    awaitsUpload: "A volume of this instance is incomplete. Its upload must finish first.",
     notRunning: "The instance is not running.",
     quotaExceeded: (what: string) => `Quota exceeded: ${what}.`,
     invalidYaml: "Fix the YAML errors first.",

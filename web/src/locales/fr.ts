@@ -170,6 +170,7 @@ export const fr: typeof en = {
   },
   inRescueMode: "mode de secours",
   volumeLocked: "verrouillé",
+  uploadStates: { receiving: "transfert incomplet", verifying: "vérification du transfert", mismatch: "transfert corrompu" },
   protectedFromDeletion: "protection activée",
   hardware: "Matériel",
   hardwareProfiles: {
@@ -213,6 +214,7 @@ export const fr: typeof en = {
     planChanged:
       "Aucune action n’a été effectuée, car les ressources concernées ont changé. Vérifiez la liste, puis confirmez à nouveau.",
     alreadyRunning: "L’instance est déjà allumée.",
+    awaitsUpload: "Un volume de cette instance est incomplet. Son transfert doit d’abord se terminer.",
     notRunning: "L’instance est éteinte.",
     quotaExceeded: (what) => `Quota insuffisant : ${what}.`,
     invalidYaml: "Corrigez d’abord les erreurs du YAML.",

@@ -71,7 +71,7 @@ export function Backups({ params }: { params: Params }) {
 }
 
 /** Backs up the volume or instance `of`, or lets the user select one. An instance backup includes all its volumes. */
-export function TakeBackup({ scope, of }: { scope: Scope; of?: Volume | Instance }) {
+export function TakeBackup({ scope, of, blocked }: { scope: Scope; of?: Volume | Instance; blocked?: string | false }) {
   const [source, setSource] = useState(of?.metadata.name ?? "");
   const [kind, setKind] = useState(of?.metadata.kind ?? "block-storage");
   const [quiesce, setQuiesce] = useState(false);
@@ -92,7 +92,7 @@ export function TakeBackup({ scope, of }: { scope: Scope; of?: Volume | Instance
     <CreateButton
       label={of ? t.backUp : t.createBackup}
       kind={!of ? "main" : isInstance ? undefined : "quiet"}
-      blocked={of?.metadata.deletedAt ? t.errors.deleting : false}
+      blocked={of?.metadata.deletedAt ? t.errors.deleting : blocked}
       title={of ? t.backupOf(source) : t.createBackup}
       confirm={t.backUp}
       onOpen={() => (setNow(timestampSuffix()), setName(undefined))}

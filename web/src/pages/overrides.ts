@@ -43,6 +43,7 @@ const TABLE = {
   certificate: { list: balancers("Certificates"), detail: balancers("CertificateDetail") },
   "ssh-key": { list: tenant("SshKeys"), detail: null },
   host: { list: region("Hosts"), detail: region("HostDetail") },
+  "provider-network": { panels: region("ProviderNetworkPanels") },
   migration: { list: region("Migrations"), detail: null },
   "address-pool": { path: "pools", list: region("Pools"), detail: null },
   "backup-target": { path: "backups", list: region("BackupTargets"), detail: null },

@@ -45,7 +45,7 @@ export function Snapshots({ params }: { params: Params }) {
 export const timestampSuffix = () => new Date().toISOString().slice(0, 16).replace(/[T:]/g, "-");
 
 /** Takes a snapshot of a volume, or of all volumes of an instance at the same point in time. */
-export function TakeSnapshot({ of }: { of: Volume | Instance }) {
+export function TakeSnapshot({ of, blocked }: { of: Volume | Instance; blocked?: string | false }) {
   const { name: source, tenant = "", workspace, kind, ref: sourceRef, deletedAt } = of.metadata;
   const [name, setName] = useState("");
   const [quiesce, setQuiesce] = useState(false);
@@ -56,7 +56,7 @@ export function TakeSnapshot({ of }: { of: Volume | Instance }) {
     <CreateButton
       label={t.takeSnapshot}
       kind={isInstance ? undefined : "quiet"}
-      blocked={deletedAt ? t.errors.deleting : false}
+      blocked={deletedAt ? t.errors.deleting : blocked}
       title={t.snapshotOf(source)}
       onOpen={() => setName(`${source.slice(0, 100)}-${timestampSuffix()}`)}
       resource={{ ref, body }}

@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { withSpec } from "../api/change";
 import { collection, nameOf, resolve } from "../api/path";
 import type { Instance, Volume } from "../api/resource";
+import { unfinishedUpload } from "../api/uploads";
 import { ChangeButton } from "../components/action-buttons";
 import { actionsColumn, nameColumn, stateColumn } from "../components/columns";
 import { DialogButton } from "../components/dialog";
@@ -46,9 +47,13 @@ export function Volumes({ params }: { params: Params }) {
     },
     actionsColumn((view) => (
       <RowActions view={view}>
-        <Extend view={view} />
-        <TakeSnapshot of={view} />
-        <TakeBackup scope={{ tenant, workspace }} of={view} />
+        {!unfinishedUpload(view) && (
+          <>
+            <Extend view={view} />
+            <TakeSnapshot of={view} />
+            <TakeBackup scope={{ tenant, workspace }} of={view} />
+          </>
+        )}
         <ProtectionButton view={view} />
         <Delete view={view} />
       </RowActions>

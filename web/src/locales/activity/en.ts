@@ -30,7 +30,7 @@ const verbs = {
   move: ["moved", "move"],
   unlock: ["unlocked", "unlock"],
   fill: ["uploaded data to", "upload data to"],
-  "checkpoint-upload": ["uploaded a part of", "upload a part of"],
+  "checkpoint-upload": ["uploaded data to", "upload data to"],
   download: ["downloaded or checked", "download"],
   "download-failed": ["could not download", "download"],
   "add-key": ["added an API key to", "add an API key to"],

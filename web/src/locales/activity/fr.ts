@@ -32,7 +32,7 @@ const verbs: typeof en.verbs = {
   move: ["déplacé", "déplacer"],
   unlock: ["déverrouillé", "déverrouiller"],
   fill: ["importé des données dans", "importer des données dans"],
-  "checkpoint-upload": ["importé des blocs dans", "importer des blocs dans"],
+  "checkpoint-upload": ["transféré des données dans", "transférer des données dans"],
   download: ["téléchargé ou vérifié", "télécharger"],
   "download-failed": ["tenté en vain de télécharger", "télécharger"],
   "add-key": ["ajouté une clé d’API sur", "ajouter une clé d’API sur"],

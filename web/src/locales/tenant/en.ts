@@ -253,6 +253,11 @@ export const tenant = {
 
   // Networks, security groups and public IPs
   internet: "Internet",
+  siteNetwork: "Site network",
+  internetOrSite: "Internet or site network",
+  siteNetworkNote:
+    "On a provider network, the other end is the site’s network, and the site’s router decides about traffic to and from the internet. The results are for an arbitrary address beyond that router.",
+  onProviderNetwork: (name: string) => `Provider network ${name}`,
   noNetworks: "No networks yet. A network is created automatically with your first instance.",
   createNetwork: "Create network",
   createNetworkHint:
@@ -370,6 +375,7 @@ export const tenant = {
   noMetrics: "No metrics for this period. They appear within a minute of the instance’s start.",
   howToConnect: "How to connect",
   startToConnect: "Start the instance first.",
+  uploadToConnect: "You can start the instance and connect to it once its volumes are uploaded and verified.",
   noNicUseConsole: "This instance has no network. Attach a network interface to use SSH.",
   connectDirectly: "Run this in a terminal, on the computer that has your SSH key:",
   connectPortClosed: "Port 22 is closed to the internet. Open it, or connect through the API with the rempart command:",
@@ -386,7 +392,7 @@ export const tenant = {
   inboundTraffic: "Inbound traffic",
   noKeyUseConsole: (user: string) => `This instance has no SSH key. Open the serial console, and log in as ${user} with its password.`,
   noCredentialsGiven:
-    "This instance was given no key or password, so only the accounts that its disk already had can log in. If you have none, rebuild it with an SSH key.",
+    "This instance was given no key or password, so only the accounts that its disk already had can log in. If you have none, use rescue mode to add a key or reset a password. Rebuilding with an SSH key also gives you access, but erases the boot volume.",
   passwordRequired: "Without an SSH key or a network, you log in with this password on the serial or graphical console.",
   nobodyCanLogIn:
     "Nobody could log in to this instance. Give it an SSH key and a network, or set a password in your user data.",

@@ -278,6 +278,11 @@ export const tenant: typeof en = {
 
   // Networks, security groups and public IPs
   internet: "Internet",
+  siteNetwork: "Réseau du site",
+  internetOrSite: "Internet ou réseau du site",
+  siteNetworkNote:
+    "Sur un réseau fournisseur, l’instance communique avec le réseau du site, dont le routeur autorise ou non les échanges avec Internet. Les résultats valent pour une adresse quelconque située derrière ce routeur.",
+  onProviderNetwork: (name) => `Réseau fournisseur ${name}`,
   noNetworks: "Vous n’avez pas encore de réseau. Un réseau est créé automatiquement avec votre première instance.",
   createNetwork: "Créer un réseau",
   createNetworkHint:
@@ -398,6 +403,7 @@ export const tenant: typeof en = {
   noMetrics: "Aucune métrique sur cette période. Elles apparaissent dans la minute qui suit le démarrage de l’instance.",
   howToConnect: "Se connecter à l’instance",
   startToConnect: "Démarrez d’abord l’instance.",
+  uploadToConnect: "Vous pourrez démarrer l’instance et vous y connecter une fois ses volumes transférés et vérifiés.",
   noNicUseConsole: "Cette instance n’a pas de réseau. Attachez une interface réseau pour utiliser SSH.",
   connectDirectly: "Exécutez cette commande dans un terminal, sur l’ordinateur qui détient votre clé SSH :",
   connectPortClosed: "Le port 22 est fermé depuis Internet. Ouvrez-le, ou passez par l’API avec la commande rempart :",
@@ -415,7 +421,7 @@ export const tenant: typeof en = {
   noKeyUseConsole: (user: string) =>
     `Cette instance n’a pas de clé SSH. Ouvrez la console série et connectez-vous en tant que ${user} avec son mot de passe.`,
   noCredentialsGiven:
-    "Cette instance n’a reçu ni clé ni mot de passe : seuls les comptes déjà présents sur son disque peuvent se connecter. Si vous n’en avez aucun, réinstallez-la avec une clé SSH.",
+    "Cette instance n’a reçu ni clé ni mot de passe : seuls les comptes déjà présents sur son disque peuvent se connecter. Si vous n’en avez aucun, ajoutez une clé ou réinitialisez un mot de passe en mode de secours. Une réinstallation avec une clé SSH vous donne aussi accès à l’instance, mais efface son volume de démarrage.",
   passwordRequired: "Sans clé SSH ou sans réseau, vous vous connectez avec ce mot de passe sur la console série ou graphique.",
   nobodyCanLogIn:
     "Personne ne pourrait se connecter à cette instance. Donnez-lui une clé SSH et un réseau, ou définissez un mot de passe dans vos données utilisateur.",

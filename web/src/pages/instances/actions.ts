@@ -5,6 +5,7 @@ import { createPermission, type RequiredPermission } from "../../api/dry-run";
 import { managedReason } from "../../api/managed";
 import { collection, actionPath, resolve, type Scope } from "../../api/path";
 import type { Instance, Plan, Volume } from "../../api/resource";
+import { awaitsUpload } from "../../api/uploads";
 import { workflowRequest } from "../../api/workflow";
 import { cliIn, deleteCommands, type Snippets } from "../../components/commands";
 import { t } from "../../locales";
@@ -20,9 +21,13 @@ export function powerDisabledReason(action: PowerAction, view: Instance): string
   if (view.metadata.deletedAt) return t.errors.deleting;
   const on = view.status?.powerState === "on";
   if (action === "start" && on) return t.errors.alreadyRunning;
+  if (action === "start" && awaitsUpload(view)) return t.errors.awaitsUpload;
   if (action === "restart" ? !on : action === "stop" && !canStop(view)) return t.errors.notRunning;
   return managedReason(view);
 }
+
+/** Returns the reason why an instance cannot use its volumes for rescue mode, a snapshot or a backup. */
+export const uploadBlocker = (view: Instance) => awaitsUpload(view) && t.errors.awaitsUpload;
 
 export const runPowerAction = (action: PowerAction, view: Instance) => post(actionPath(view.metadata.ref, action));
 

@@ -10,7 +10,7 @@ import { RelativeTime } from "../../components/values";
 import { kindTitle } from "../../locales/kinds";
 import { t } from "../../locales/tenant";
 import { TakeBackup } from "../backups";
-import { volumesOf } from "./actions";
+import { uploadBlocker, volumesOf } from "./actions";
 
 const SHOWN = 5;
 
@@ -33,7 +33,7 @@ export function InstanceBackups({ view }: { view: Instance }) {
         <h2>{kindTitle("backup")}</h2>
         <span class="end row">
           <a href={all}>{t.allBackups}</a>
-          <TakeBackup scope={scope} of={view} />
+          <TakeBackup scope={scope} of={view} blocked={uploadBlocker(view)} />
         </span>
       </div>
       {page?.metadata.skipToken && <p class="note">{t.moreBackups}</p>}

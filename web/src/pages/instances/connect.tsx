@@ -1,6 +1,7 @@
 // How to connect to an instance: the command that works with its addresses, keys and security groups, and its open ports.
 
 import type { EffectiveRule, Instance, SecurityGroup } from "../../api/resource";
+import { awaitsUpload } from "../../api/uploads";
 import { CopyButton, LoginHint, cliIn, command } from "../../components/commands";
 import { Chips } from "../../components/values";
 import { t } from "../../locales/tenant";
@@ -56,7 +57,7 @@ export function HowToConnect({ view, exposed, isLoading }: Props) {
   return (
     <section class="connect">
       <h2>{t.howToConnect}</h2>
-      {status?.powerState !== "on" && <p>{t.startToConnect}</p>}
+      {status?.powerState !== "on" && <p>{awaitsUpload(view) ? t.uploadToConnect : t.startToConnect}</p>}
       {isWindows && <p>{t.connectToWindows}</p>}
       {isWindows && <ShowInitialPassword view={view} />}
       {!isWindows && !hasKey && <p>{hasPassword ? t.noKeyUseConsole(user) : withoutCredentials}</p>}

@@ -6,6 +6,7 @@ import { managerOf } from "../../api/managed";
 import { collection, nameOf, resolve } from "../../api/path";
 import { useLoaded } from "../../api/poll";
 import type { Instance, Nic, PublicIp, SecurityGroup, Sku, Volume } from "../../api/resource";
+import { awaitsUpload } from "../../api/uploads";
 import { useWatch } from "../../api/watch";
 import { Link, ErrorNotice } from "../../components/button";
 import { Commands } from "../../components/commands";
@@ -25,7 +26,7 @@ import { AllowedTraffic, groupRefsOf } from "../networks/rules";
 import { TakeSnapshot } from "../snapshots";
 import { NewVolume } from "../volumes";
 import { PasswordNotice } from "./access";
-import { canStop, powerSnippets, consolePermission, nicsOf, volumesOf } from "./actions";
+import { canStop, powerSnippets, consolePermission, nicsOf, uploadBlocker, volumesOf } from "./actions";
 import { InstanceBackups } from "./backups";
 import { Copyable, HowToConnect } from "./connect";
 import { Delete } from "./delete";
@@ -135,7 +136,7 @@ export function InstanceDetail({ params }: { params: Params }) {
           <PasswordNotice user={loginName(view)} password={notes.password} />
         </div>
       )}
-      {!on && !manager && <Commands of={t.powerActions.start} snippets={powerSnippets("start", view)} />}
+      {!on && !manager && !awaitsUpload(view) && <Commands of={t.powerActions.start} snippets={powerSnippets("start", view)} />}
       {!manager && <HowToConnect view={view} exposed={exposed} isLoading={wanted.some((item) => !refs.has(item) && !volumeRefs.includes(item))} />}
       <Facts
         view={view}
@@ -150,7 +151,7 @@ export function InstanceDetail({ params }: { params: Params }) {
           <h2>{kindTitle("block-storage")}</h2>
           {!manager && (
             <span class="end row">
-              <TakeSnapshot of={view} />
+              <TakeSnapshot of={view} blocked={uploadBlocker(view)} />
               <Attach view={view} />
               <NewVolume {...scope} instance={view} />
             </span>

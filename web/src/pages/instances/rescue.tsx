@@ -10,6 +10,7 @@ import { useTask } from "../../components/dialog";
 import { Select } from "../../components/field";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
+import { uploadBlocker } from "./actions";
 import { listIsoNames } from "./catalogue";
 import { isWindows } from "./hardware";
 import { NoIsoImages } from "./images";
@@ -37,7 +38,7 @@ export function Rescue({ view }: { view: Instance }) {
       label={t.rescue}
       title={t.rescueTitle(name)}
       confirm={t.enterRescue}
-      blocked={deletedAt && t.errors.deleting}
+      blocked={deletedAt ? t.errors.deleting : uploadBlocker(view)}
       requires={writePermission(ref)}
       disabledReason={isEmpty ? t.noIsoImages : (problem ?? inputError)}
       request={inputError ? undefined : workflowRequest(ref, "rescue", body)}

@@ -2,7 +2,7 @@
 
 import type { Trace } from "../../api/resource";
 import { t } from "../../locales/tenant";
-import { NODE, type Box, type Layout, type Node } from "./layout";
+import { NODE, externalLabel, type Box, type Layout, type Node } from "./layout";
 
 /** The key of the node that represents all external destinations. */
 export const INTERNET = "internet";
@@ -23,6 +23,11 @@ function Frame({ box, kind }: { box: Box; kind: string }) {
       <text x={box.x + 14} y={box.y + 20}>
         {short(box.name, 16)} <tspan class="fine">{box.cidr}</tspan>
       </text>
+      {box.provider && (
+        <text x={box.x + 14} y={box.y + 35} class="fine">
+          {t.onProviderNetwork(short(box.provider, 16))}
+        </text>
+      )}
     </g>
   );
 }
@@ -71,9 +76,9 @@ export function Diagram({ map, from, traces, onFrom }: Props) {
           <Frame key={`${box.x}`} box={box} kind="subnet" />
         ))}
         <g class="internet">
-          <rect x={internet.x - 90} y={14} width={180} height={36} rx={18} />
+          <rect x={internet.x - 100} y={14} width={200} height={36} rx={18} />
           <text x={internet.x} y={37} text-anchor="middle">
-            {t.internet}
+            {externalLabel(map, from)}
           </text>
         </g>
         {source && line(INTERNET, upwards(source, internet.x, 50))}

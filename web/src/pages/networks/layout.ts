@@ -1,6 +1,7 @@
 // Computes the layout of the network diagram, and the traffic that each instance accepts from the internet.
 
 import { nameOf, resolve, type Scope } from "../../api/path";
+import { bridgedTo } from "../../api/provider-networks";
 import type { Instance, Network, Nic, PublicIp, Resource, SecurityGroup, Subnet } from "../../api/resource";
 import { t } from "../../locales/tenant";
 import { exposure, groupRefsOf, trafficOf } from "./rules";
@@ -11,6 +12,8 @@ export interface Node {
   publicAddress: string | undefined;
   /** Inbound traffic that external addresses may send: `tcp 22, icmp`. */
   open: string;
+  /** Whether the NIC is on a provider network. */
+  isBridged: boolean;
   x: number;
   y: number;
 }
@@ -18,6 +21,8 @@ export interface Node {
 export interface Box {
   name: string;
   cidr: string;
+  /** The name of the provider network that a network is bridged to. */
+  provider?: string | undefined;
   x: number;
   y: number;
   width: number;
@@ -33,7 +38,7 @@ export interface Layout {
 }
 
 export const NODE = { width: 176, height: 58 };
-const [GAP, HEAD, TOP] = [16, 30, 70];
+const [GAP, HEAD, LINE, TOP] = [16, 30, 15, 70];
 
 /** Returns the traffic that these groups admit to public addresses, unrestricted traffic first. */
 function openTraffic(groups: readonly (SecurityGroup | undefined)[], addresses: readonly string[]): string {
@@ -52,6 +57,13 @@ function isIn({ spec: { subnetRef } }: Nic, { metadata }: Subnet, scope: Scope):
   return nameOf(subnetRef.resource) === metadata.name;
 }
 
+/** Returns the name of what an instance's external traffic reaches first: the internet, or on a provider network the site's network. */
+export function externalLabel({ nodes }: Layout, instance: string): string {
+  const own = nodes.filter(({ name }) => name === instance);
+  if (!own.some(({ isBridged }) => isBridged)) return t.internet;
+  return own.every(({ isBridged }) => isBridged) ? t.siteNetwork : t.internetOrSite;
+}
+
 export function computeLayout(items: ReadonlyMap<string, Resource>, scope: Scope): Layout {
   const of = <R>(kind: string) =>
     [...items.values()]
@@ -68,11 +80,14 @@ export function computeLayout(items: ReadonlyMap<string, Resource>, scope: Scope
   const map: Layout = { nodes: [], subnets: [], networks: [], width: GAP, height: 0 };
   for (const network of of<Network>("network")) {
     const inside = of<Subnet>("subnet").filter((item) => item.metadata.network === network.metadata.name);
+    const provider = bridgedTo(network)?.name;
+    // The name of a provider network takes a second line in the heading.
+    const top = TOP + HEAD + (provider ? LINE : 0);
     const start = map.width;
     let lowest = 0;
     for (const subnet of inside) {
       const here = nics.filter((nic) => isIn(nic, subnet, scope) && instances.has(nic.metadata.ref));
-      const [x, y] = [map.width + GAP, TOP + HEAD];
+      const [x, y] = [map.width + GAP, top];
       here.forEach((nic, index) => {
         const instance = instances.get(nic.metadata.ref)!;
         const groups = groupRefsOf(instance, nic, scope).map((ref) => items.get(ref) as unknown as SecurityGroup | undefined);
@@ -84,6 +99,7 @@ export function computeLayout(items: ReadonlyMap<string, Resource>, scope: Scope
           address: nic.status?.addresses[0] ?? "",
           publicAddress: addresses[0],
           open: openTraffic(groups, addresses),
+          isBridged: Boolean(provider),
           x: x + GAP,
           y: y + HEAD + index * (NODE.height + GAP),
         });
@@ -96,10 +112,11 @@ export function computeLayout(items: ReadonlyMap<string, Resource>, scope: Scope
     }
     if (!inside.length) map.width += NODE.width;
     const { ipv4, ipv6 } = network.status?.cidr ?? {};
-    const height = Math.max(lowest, TOP + HEAD + NODE.height) + GAP - TOP;
+    const height = Math.max(lowest, top + NODE.height) + GAP - TOP;
     map.networks.push({
       name: network.metadata.name,
       cidr: ipv4 ?? ipv6 ?? "",
+      provider,
       x: start,
       y: TOP,
       width: map.width + GAP - start,

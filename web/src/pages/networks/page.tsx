@@ -5,15 +5,17 @@ import type { TraceStep } from "rempart-api";
 import { find, get } from "../../api/call";
 import { collection, type Scope } from "../../api/path";
 import { useLoaded } from "../../api/poll";
+import { bridgedTo } from "../../api/provider-networks";
 import type { Network, Resource, Trace, Workspace } from "../../api/resource";
 import { useTick } from "../../api/tick";
 import { useWatch } from "../../api/watch";
-import { pageColumn, stateColumn } from "../../components/columns";
+import { stateColumn } from "../../components/columns";
 import { errorMessage } from "../../components/dialog";
 import { ErrorNotice } from "../../components/button";
 import { Commands } from "../../components/commands";
 import { NumberField, Select } from "../../components/field";
 import { Listing, ResourceTable, Table, type Column } from "../../components/listing";
+import { PageLink } from "../../components/page-link";
 import type { Params } from "../../components/router";
 import { Heading } from "../../components/section";
 import { kindTitle } from "../../locales/kinds";
@@ -21,7 +23,7 @@ import { ApiMessage } from "../../messages";
 import { t } from "../../locales/tenant";
 import { NewNetwork, RemoveNetwork } from "./actions";
 import { ANY_ADDRESS, tracePath, traceSnippets, type Connection } from "./trace";
-import { computeLayout } from "./layout";
+import { computeLayout, externalLabel } from "./layout";
 import { Outcome } from "./outcome";
 import { INTERNET, Diagram } from "./diagram";
 import { TraceForm } from "./trace-form";
@@ -91,8 +93,18 @@ export function Networks({ params }: { params: Params }) {
   );
 }
 
+function NetworkName({ view }: { view: Network }) {
+  const provider = bridgedTo(view);
+  return (
+    <div>
+      <PageLink to={view.metadata.ref} />
+      {provider && <small class="caption">{t.onProviderNetwork(provider.name)}</small>}
+    </div>
+  );
+}
+
 const columns = (): Column<Network>[] => [
-  pageColumn(),
+  { title: t.name, cell: (view) => <NetworkName view={view} /> },
   stateColumn(),
   { title: "IPv4", cell: ({ status }) => <code>{status?.cidr.ipv4 ?? "–"}</code> },
   { title: "IPv6", cell: ({ status }) => <code>{status?.cidr.ipv6 ?? "–"}</code>, wide: true },
@@ -125,6 +137,8 @@ function NetworkDiagramView({ scope }: { scope: Scope }) {
     [...all.values()].map((item) => item.metadata.resourceVersion).join(),
   );
   const rows = [...connections.keys()].filter((name) => traces.has(name));
+  const external = externalLabel(map, from);
+  const isBridged = map.nodes.some((node) => node.name === from && node.isBridged);
   return (
     <>
       <ErrorNotice>{problem?.message}</ErrorNotice>
@@ -152,13 +166,14 @@ function NetworkDiagramView({ scope }: { scope: Scope }) {
               rows={rows}
               keyOf={(name) => name}
               columns={[
-                { title: t.from, cell: (name) => (name === INBOUND ? t.internet : from) },
-                { title: t.to, cell: (name) => (name === INBOUND ? from : name === INTERNET ? t.internet : name) },
+                { title: t.from, cell: (name) => (name === INBOUND ? external : from) },
+                { title: t.to, cell: (name) => (name === INBOUND ? from : name === INTERNET ? external : name) },
                 { title: t.result, cell: (name) => <Outcome step={traces.get(name)!.steps.at(-1)!} /> },
                 { title: t.reason, cell: (name) => reasonOf(traces.get(name)!.steps.at(-1)) },
               ]}
             />
           )}
+          {rows.length > 0 && isBridged && <p class="note">{t.siteNetworkNote}</p>}
           {connections.size > 0 && <Commands snippets={traceSnippets(scope, [...connections.values()].slice(0, 3))} />}
           <Heading title={kindTitle("network")} action={<NewNetwork scope={scope} />} />
           <ResourceTable caption={kindTitle("network")} rows={networks} columns={columns()} />

@@ -9,6 +9,7 @@ export { HostDetail } from "./host";
 export { Hosts } from "./hosts";
 export { Migrations } from "./migrations";
 export { Pools } from "./pools";
+export { ProviderNetworkPanels } from "./provider-network";
 export { Status } from "./status";
 export { TenantDetail } from "./tenant";
 export { Tenants } from "./tenants";
