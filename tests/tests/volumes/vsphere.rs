@@ -96,9 +96,10 @@ async fn stopped_guests_of_a_vcenter_are_imported_in_bulk() {
     let (lab, dir) = (Lab::open(1).await, tempfile::tempdir().expect("a home"));
     let (home, [web, db]) = (dir.path(), write_disks(dir.path()));
     let server = Simulator::start(&lab, home, "vcenter").await;
-    for options in [&[][..], &["--thumbprint", &"0".repeat(64)]] {
-        assert!(server.run(PASSWORD, options).1.contains(&format!("add --thumbprint {}", server.words[1])));
-    }
+    assert!(server.run(PASSWORD, &[]).1.contains(&format!("add --thumbprint {}", server.words[1])));
+    assert!(
+        server.run(PASSWORD, &["--thumbprint", &"0".repeat(64)]).1.contains("does not match --thumbprint")
+    );
     assert!(!server.daemon.log().contains("call "), "an untrusted server gets no request");
     assert!(server.run("guess", &["--thumbprint", &server.words[1]]).1.contains("the password is wrong"));
 
@@ -122,11 +123,14 @@ async fn stopped_guests_of_a_vcenter_are_imported_in_bulk() {
     // The first export breaks off. The other guest is imported all the same.
     server.expect(&all, false, &["cannot read [", "it is truncated", &web]);
     server.expect(&["-o", "json"], true, &["\"importing\"", "\"imported\""]);
-    server.expect(
-        &[&all[..], &["--sku", "seca.dxs"]].concat(),
-        false,
-        &["began with other disks or another SKU"],
-    );
+    super::export::succeeds(&lab, home, "create security-group mail -w w");
+    for (option, value, refusal) in [
+        ("--sku", "seca.dxs", "began with another SKU"),
+        ("--hardware-profile", "ignition", "began with another hardware profile"),
+        ("--security-group", "mail", "MAC address or security group"),
+    ] {
+        server.expect(&[&all[..], &[option, value, "--dry-run"]].concat(), false, &[refusal]);
+    }
     // The guest that is already imported needs no mapping any more.
     server.expect(
         &["--all", "--map-network", "VM Network=default"],
@@ -152,8 +156,49 @@ async fn guests_of_a_single_esxi_host_are_imported() {
     let (lab, dir) = (Lab::open(1).await, tempfile::tempdir().expect("a home"));
     let [web, db] = write_disks(dir.path());
     let server = Simulator::start(&lab, dir.path(), "esxi").await;
+    rehearse(&server).await;
     let both = ["--guest", "web-50", "--guest", "DB", "--network", "default"];
     server.expect(&both, false, &["it is truncated", &web]);
     server.expect(&both, true, &[&db]);
     server.check_calls();
+}
+
+/// Plans imports into the networks of the guide.
+async fn rehearse(server: &Simulator<'_>) {
+    let (lab, home) = (server.lab, server.home);
+    let guide = include_str!("../../../docs/using/move-from-vmware.md");
+    let document = |command: &str| {
+        let (_, rest) = guide.split_once(&format!("{command} -f - <<'END'\n")).expect("the command");
+        rest.split_once("\nEND\n").expect("its end").0
+    };
+    std::fs::write(home.join("isolated.yaml"), document("apply -w rehearsal")).expect("written");
+    super::export::succeeds(lab, home, "apply -w w -f isolated.yaml");
+    server.expect(
+        &["--guest", "db", "--network", "isolated", "--address", "192.168.20.10", "--dry-run"],
+        true,
+        &["at 192.168.20.10"],
+    );
+
+    let offer = |grant: Value| async move {
+        let spec = json!({ "interface": "br0", "cidr": { "ipv4": "192.168.20.0/24" }, "grants": [grant] });
+        lab.operator
+            .put(&Urn::global(Kind::ProviderNetwork, "office"), &json!({ "spec": spec }))
+            .await
+            .expect("accepted");
+    };
+    offer(json!({ "tenant": "acme", "addresses": ["192.168.20.10"] })).await;
+    super::export::succeeds(lab, home, "create network office --provider-network office -w w");
+    server.expect(
+        &["--network", "office"],
+        true,
+        &["needs --address ethernet0=ADDRESS", "customMacAddresses"],
+    );
+    server.expect(&["--guest", "db", "--network", "office", "--new-identity"], false, &["needs --address"]);
+    offer(json!({ "tenant": "acme", "anyAddress": true, "customMacAddresses": true })).await;
+    let plan = server.expect(
+        &["--guest", "db", "--network", "office", "--dry-run"],
+        true,
+        &["match them by MAC address"],
+    );
+    assert!(!plan.contains("enable DHCP"), "{plan}");
 }

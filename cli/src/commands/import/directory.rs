@@ -26,8 +26,8 @@ use crate::plumbing::session::{Session, full_name};
 
 const IF_CHANGED: &str = "If a guest was started from it, import its domain (machines/NAME.xml) to keep the changes; otherwise \
     copy the file again";
-const NEVER_KEPT: &str = "Not kept for any instance: the SMBIOS UUID, the PCI addresses, the machine type, the CPU model, and IPv6 \
-     addresses in a network with an automatic prefix";
+const NEVER_KEPT: &str = "Not kept for any instance: the SMBIOS UUID unless it came from another hypervisor, the PCI addresses, \
+     the machine type, the CPU model, and IPv6 addresses in a network with an automatic prefix";
 
 /// The plan of an import while it is being made.
 struct ImportPlan<'a> {

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::hardware::{HardwareProfile, PROFILE};
+use rempart_api::provider_network::ProviderNetworkOffer;
 use rempart_api::upload::{UPLOAD, UploadState, VolumeUpload};
 use rempart_api::{Kind, ResourceView, Urn};
 use rempart_foreign_vm::Guest;
@@ -48,6 +49,8 @@ struct Context<'a> {
     has_profiles: bool,
     /// Whether it accepts uploads that stream into volumes.
     streams: bool,
+    /// The terms of the workspace's networks that are on a provider network, by their names.
+    offers: BTreeMap<String, ProviderNetworkOffer>,
 }
 
 /// Returns the resources of the import, and whether each is new; `None` after a list of guests.
@@ -77,6 +80,7 @@ async fn import_guests(
                 if source.is_origin_of(&guest, &view)
                     && has_incomplete_volume(session, &urn, &view).await? =>
             {
+                print_line(session, &format!("The import of {} resumes, with this plan:", full_name(&urn)))?;
                 wanted.push((urn, guest))
             }
             // An interrupted import has completed this guest.
@@ -84,8 +88,10 @@ async fn import_guests(
                 print_line(session, &format!("{} has already been imported", full_name(&urn)))?;
                 result.push((urn, false));
             }
-            Some(_) => {
-                let next = if is_several {
+            Some(view) => {
+                let next = if source.is_origin_of(&guest, &view) {
+                    "It has already been imported from this source. For a second copy, add --name and --new-identity"
+                } else if is_several {
                     "Import it with --guest and --name"
                 } else {
                     "Choose another name with --name"
@@ -114,14 +120,14 @@ async fn import_guests(
     let mut failures = Vec::new();
     if import.guests.all {
         for mut instance in std::mem::take(&mut instances) {
-            match check_with_nics(context, std::slice::from_mut(&mut instance)).await {
+            match check_plans(context, std::slice::from_mut(&mut instance)).await {
                 Ok(()) => instances.push(instance),
                 Err(failure) => failures.push(failure),
             }
         }
     }
     // Quotas and MAC addresses can also conflict between the guests.
-    check_with_nics(context, &mut instances).await?;
+    check_plans(context, &mut instances).await?;
 
     // A dry run reads the whole backup too, because only its end shows whether it is complete.
     let mut unpacked = BTreeMap::new();
@@ -166,8 +172,11 @@ async fn has_incomplete_volume(session: &Session<'_>, urn: &Urn, instance: &Reso
     Ok(false)
 }
 
-async fn check_with_nics(context: &Context<'_>, instances: &mut [PlannedInstance]) -> Result<()> {
+async fn check_plans(context: &Context<'_>, instances: &mut [PlannedInstance]) -> Result<()> {
     network::check(context, instances).await?;
+    for instance in &*instances {
+        instance.check_same_plan(context).await?;
+    }
     check(context, instances).await
 }
 
@@ -222,6 +231,7 @@ impl<'a> Context<'a> {
             keeps_identity: preflight::keeps_identity(session).await?,
             has_profiles,
             streams,
+            offers: network::offers(session).await?,
         })
     }
 

@@ -1,7 +1,7 @@
 //! The instance for a foreign guest: plans it, prints what the guest gets and loses, and creates it.
 
 use rempart_api::hardware::{HardwareProfile, PROFILE, SMBIOS_UUID};
-use rempart_api::{Kind, Reference, Urn};
+use rempart_api::{Kind, Reference, ResourceView, Urn};
 use rempart_foreign_vm::Guest;
 use serde_json::{Value, json};
 
@@ -11,6 +11,7 @@ use super::network::{self, MAX_NICS, PlannedNic};
 use super::volumes::{self, Origin, PlannedVolume};
 use super::{Context, firmware, hardware, volumes_of};
 use crate::args::WaitOptions;
+use crate::commands::export::BOOT;
 use crate::commands::import::{check_owned, identity, set_entry};
 use crate::commands::launch::find_sku;
 use crate::plumbing::failure::{Exit, Failure, Result};
@@ -174,7 +175,7 @@ impl PlannedInstance {
         losses.extend(disconnected.map(|nic| {
             format!("the disconnected state of {0}: to keep it off the network, add --omit {0}", nic.label)
         }));
-        if self.nics.iter().any(|nic| !nic.has_addresses()) {
+        if self.nics.iter().any(|nic| !nic.keeps_addresses(context)) {
             losses.push("its IP addresses and the names of its interfaces: enable DHCP on all of them, or add --address".to_owned());
         } else if !nics.is_empty() {
             losses.push(
@@ -187,7 +188,9 @@ impl PlannedInstance {
         }
         let is_uuid_kept = context.has_profiles && self.guest.smbios_uuid.is_some();
         let identity = if is_uuid_kept { "its instance-id" } else { "its UUID and instance-id" };
-        losses.push(format!("{identity}: cloud-init, if installed, creates new SSH host keys"));
+        losses.push(format!(
+            "{identity}: cloud-init, if installed, creates new SSH host keys and may set the hostname"
+        ));
         losses
     }
 
@@ -214,34 +217,58 @@ impl PlannedInstance {
         ids
     }
 
-    /// Refuses to resume an import whose options gave the instance other disks, or another size.
-    async fn check_same_plan(&self, context: &Context<'_>) -> Result<()> {
+    /// Refuses to resume an import with options that contradict what it has created.
+    pub(super) async fn check_same_plan(&self, context: &Context<'_>) -> Result<()> {
         let Some(existing) = context.session.find(&self.urn).await? else { return Ok(()) };
-        let sku = |spec: &Value| {
-            referred(&spec["skuRef"], Kind::InstanceSku, &self.urn).map(|sku| sku.name().to_owned())
-        };
-        let mut is_same = sku(&existing.spec) == sku(&self.body["spec"])
-            && volumes_of(&self.urn, &existing).eq(self.volumes.iter().map(|volume| volume.urn.clone()));
-        for volume in &self.volumes {
-            is_same = is_same
-                && context.session.get(&volume.urn).await?.spec["sizeGB"] == volume.body["spec"]["sizeGB"];
-        }
-        if is_same {
-            return Ok(());
-        }
-        Err(Failure::new(
-            Exit::Refused,
-            format!("the import of {} began with other disks or another SKU", full_name(&self.urn)),
-        )
-        .next(format!(
+        let Some(difference) = self.difference_from(context, &existing).await? else { return Ok(()) };
+        let next = format!(
             "Repeat it with the same options, or start again after rempart remove {}",
             self.urn.name()
-        )))
+        );
+        Err(Failure::new(
+            Exit::Refused,
+            format!("the import of {} began with {difference}", full_name(&self.urn)),
+        )
+        .next(next))
+    }
+
+    async fn difference_from(
+        &self,
+        context: &Context<'_>,
+        existing: &ResourceView,
+    ) -> Result<Option<&'static str>> {
+        let name =
+            |reference: &Value, kind| referred(reference, kind, &self.urn).map(|urn| urn.name().to_owned());
+        let has_same_sku = |view: &ResourceView, body: &Value, kind| {
+            name(&view.spec["skuRef"], kind) == name(&body["spec"]["skuRef"], kind)
+        };
+        let has_same = |key: &str| json!(existing.extensions)[key] == self.body["extensions"][key];
+        let nics = existing.spec["additionalNicRefs"].as_array().map_or(0, Vec::len)
+            + usize::from(!existing.spec["primaryNicRef"].is_null());
+        let mut comparisons = vec![
+            (has_same_sku(existing, &self.body, Kind::InstanceSku), "another SKU"),
+            (existing.spec["zone"] == self.body["spec"]["zone"], "another zone"),
+            (has_same(PROFILE), "another hardware profile"),
+            (has_same(SMBIOS_UUID), "another SMBIOS UUID"),
+            (nics == self.nics.len(), "other NICs"),
+            (
+                volumes_of(&self.urn, existing).eq(self.volumes.iter().map(|volume| volume.urn.clone())),
+                "other disks",
+            ),
+        ];
+        for volume in &self.volumes {
+            let Some(view) = context.session.find(&volume.urn).await? else { continue };
+            comparisons.extend([
+                (view.spec["sizeGB"] == volume.body["spec"]["sizeGB"], "other disks"),
+                (has_same_sku(&view, &volume.body, Kind::StorageSku), "another storage SKU"),
+                (json!(view.annotations)[BOOT] == volume.body["annotations"][BOOT], "another firmware"),
+            ]);
+        }
+        Ok(comparisons.into_iter().find_map(|(is_same, difference)| (!is_same).then_some(difference)))
     }
 
     pub(super) async fn create(mut self, context: &Context<'_>, unpacked: &mut Unpacked) -> Result<()> {
         let mark = context.source.mark_of(&self.guest);
-        self.check_same_plan(context).await?;
         // The NICs come before the slow uploads, because they may be refused.
         network::create(context, &mut self).await?;
         for volume in &mut self.volumes {

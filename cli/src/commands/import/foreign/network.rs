@@ -1,8 +1,9 @@
 //! The NICs of a foreign guest, which keep their order and their MAC addresses.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::portability::MAC_ADDRESS;
+use rempart_api::provider_network::ProviderNetworkOffer;
 use rempart_api::workflow::{DEFAULT_NETWORK, NetworkOptions};
 use rempart_api::{Kind, Reference, Urn};
 use rempart_foreign_vm::{Guest, Nic};
@@ -13,7 +14,8 @@ use super::instance::PlannedInstance;
 use crate::commands::import::{preflight, set_entry};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::legacy;
-use crate::plumbing::session::{full_name, referred};
+use crate::plumbing::screen::sanitise;
+use crate::plumbing::session::{Session, full_name, referred};
 
 /// The API's limit for an instance.
 pub(super) const MAX_NICS: usize = 16;
@@ -53,8 +55,10 @@ impl PlannedNic {
         }
     }
 
-    pub(super) fn has_addresses(&self) -> bool {
-        !self.addresses.is_empty()
+    /// Returns whether the guest can go on using the addresses that it has configured.
+    pub(super) fn keeps_addresses(&self, context: &Context<'_>) -> bool {
+        let offer = context.offers.get(self.network.name());
+        !self.addresses.is_empty() || offer.is_some_and(|offer| offer.grant.any_address == Some(true))
     }
 
     /// Returns the line of the plan.
@@ -84,18 +88,57 @@ impl PlannedNic {
         let Some(view) = context.session.find(&self.urn).await? else { return Ok(false) };
         let subnet = referred(&view.spec["subnetRef"], Kind::Subnet, &self.urn);
         let has_mac = |mac: &String| view.status.as_ref().is_some_and(|status| status["macAddress"] == **mac);
+        let groups = view.spec["securityGroupRefs"].as_array().into_iter().flatten();
+        let groups: BTreeSet<_> =
+            groups.filter_map(|group| referred(group, Kind::SecurityGroup, &self.urn)).collect();
+        let named =
+            context.options.security_groups.iter().map(|name| self.urn.sibling(Kind::SecurityGroup, name));
         let is_same = subnet.is_some_and(|subnet| subnet.network() == self.network.name())
             && self.nic.mac.iter().all(has_mac)
-            && (self.addresses.is_empty() || view.spec["addresses"] == json!(self.addresses));
+            && (self.addresses.is_empty() || view.spec["addresses"] == json!(self.addresses))
+            && (context.options.security_groups.is_empty() || groups == named.collect());
         if is_same && view.metadata.deleted_at.is_none() {
             return Ok(true);
         }
         Err(Failure::new(
             Exit::Refused,
-            format!("{} already exists, with another network, address or MAC address", full_name(&self.urn)),
+            format!("{} already exists, with another network, address, MAC address or security group", full_name(&self.urn)),
         )
-        .next("Delete it, or choose another name with --name"))
+        .next("To resume an import, repeat it with the same options. Otherwise delete the NIC, or choose another name with --name"))
     }
+}
+
+/// Returns the terms of the workspace's networks that are on a provider network, if the user may read them.
+pub(super) async fn offers(session: &Session<'_>) -> Result<BTreeMap<String, ProviderNetworkOffer>> {
+    let networks = match session.list(Kind::Network, None).await {
+        Err(failure) if failure.forbidden => Vec::new(),
+        networks => networks?,
+    };
+    let offers = networks.into_iter().filter_map(|network| {
+        Some((network.metadata.name, serde_json::from_value(network.status?["providerNetwork"].take()).ok()?))
+    });
+    Ok(offers.collect())
+}
+
+/// Returns the options that a guest's NICs lack for their provider networks. The server's dry run has the last word.
+pub(super) fn missing_options(context: &Context<'_>, guest: &Guest) -> Vec<String> {
+    let mut missing = Vec::new();
+    for nic in &guest.nics {
+        let network = context.options.network_of(nic).or(context.session.settings.network.as_deref());
+        let Some(ProviderNetworkOffer { grant, .. }) = network.and_then(|name| context.offers.get(name))
+        else {
+            continue;
+        };
+        let gets_address =
+            grant.any_address == Some(true) || grant.automatic_addresses.iter().flatten().next().is_some();
+        if !gets_address && context.options.addresses_of(guest, nic).is_empty() {
+            missing.push(format!("{0} needs --address {0}=ADDRESS", nic.label));
+        }
+        if nic.mac.is_some() && grant.custom_mac_addresses != Some(true) && !context.options.new_identity {
+            missing.push(format!("{} needs a grant with customMacAddresses, or --new-identity", nic.label));
+        }
+    }
+    missing
 }
 
 /// Turns a lack of permissions into a warning, unless the user has named a network. Returns whether the NICs are kept.
@@ -136,9 +179,13 @@ pub(super) async fn check(context: &Context<'_>, instances: &mut [PlannedInstanc
         let is_about_mac = |failure: &Failure| {
             macs.iter().any(|(_, mac)| failure.text.contains(&format!("{mac} is in use")))
         };
-        preflight::check(context.session, writes)
-            .await
-            .map_err(|failure| if is_about_mac(&failure) { failure.next(OTHER_MAC) } else { failure })
+        let missing: Vec<_> =
+            instances.iter().flat_map(|instance| missing_options(context, &instance.guest)).collect();
+        preflight::check(context.session, writes).await.map_err(|failure| match is_about_mac(&failure) {
+            true => failure.next(OTHER_MAC),
+            false if missing.is_empty() => failure,
+            false => failure.next(sanitise(&format!("The NIC {}", missing.join("; ")))),
+        })
     };
     if !is_permitted(context, check.await)? {
         instances.iter_mut().for_each(|instance| instance.nics.clear());

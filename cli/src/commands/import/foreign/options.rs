@@ -70,7 +70,7 @@ pub(crate) struct GuestOptions {
     pub(super) volume_sku: Option<String>,
     /// Use new MAC addresses and a new SMBIOS UUID, for a second copy of a guest
     #[arg(long)]
-    new_identity: bool,
+    pub(super) new_identity: bool,
 }
 
 fn network_mapping(text: &str) -> Parsed<(String, String)> {
@@ -129,7 +129,11 @@ impl GuestOptions {
         let mut guests: Vec<_> =
             instance_names(all, &source.path).into_iter().zip(all.iter().cloned()).collect();
         for wanted in &self.guest {
-            check_known("--guest", wanted, guests.iter().flat_map(|(name, guest)| [name, &guest.name]))?;
+            check_known("--guest", wanted, guests.iter().flat_map(|(name, guest)| [name, &guest.name]))
+                .map_err(|failure| match source.server {
+                    Some(_) => failure.next("To list them all, omit --guest"),
+                    None => failure,
+                })?;
         }
         // Guests can share their name, so that of an instance takes precedence.
         let names: BTreeSet<String> = guests.iter().map(|(name, _)| name.clone()).collect();

@@ -59,7 +59,17 @@ pub(super) async fn run(
     address: ServerAddress,
 ) -> Result<Option<Vec<(Urn, bool)>>> {
     let failed = |error| failure(&address, &error);
-    let server = Server::connect(address.clone(), import.guests.thumbprint.clone()).await.map_err(failed)?;
+    let server = Server::connect(address.clone(), import.guests.thumbprint.clone()).await;
+    let server = server.map_err(|error| match (&error, &import.guests.thumbprint) {
+        (Error::Untrusted(actual), Some(_)) => {
+            let why = format!(
+                "the certificate of {address} does not match --thumbprint; its SHA-256 thumbprint is {actual}"
+            );
+            Failure::new(Exit::Unreachable, sanitise(&why))
+                .next("Use that one only if the server's own console shows it too")
+        }
+        _ => failed(error),
+    })?;
     let password = match std::env::var(PASSWORD_VARIABLE) {
         Ok(password) => Some(password),
         Err(_) => {

@@ -49,8 +49,8 @@ impl RemoteDisk {
         // The size also guards against the export of another disk.
         let header =
             StreamHeader::parse(&first).filter(|header| header.capacity_bytes == self.capacity_bytes);
-        let header = header
-            .ok_or_else(|| std::io::Error::other("its export is not a stream-optimised VMDK of its size"))?;
+        let header =
+            header.ok_or_else(|| std::io::Error::other("it is not a stream-optimised VMDK of its size"))?;
         header
             .read_grains(BufReader::new(first.chain(download)), |offset, grain| writer.append(offset, grain))
     }
@@ -80,7 +80,9 @@ impl BlockSource for RemoteDisk {
                     runtime.block_on(self.server.export(&self.disk)).map_err(|error| self.failure(&error))?;
                 let read = self.read_export(download, writer);
                 runtime.block_on(lease.release(read.is_ok()));
-                read
+                read.map_err(|error| {
+                    std::io::Error::other(format!("its export from the host failed: {error}"))
+                })
             }
         };
         read.and_then(|()| writer.finish()).map_err(|error| self.failure(&error))

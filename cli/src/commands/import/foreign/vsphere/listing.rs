@@ -7,7 +7,7 @@ use rempart_api::{Kind, ResourceView};
 use rempart_foreign_vm::Guest;
 use serde::Serialize;
 
-use super::super::network::MAX_NICS;
+use super::super::network::{MAX_NICS, missing_options};
 use super::super::{Context, hardware, has_incomplete_volume};
 use super::{Inventory, unmapped_networks};
 use crate::plumbing::failure::Result;
@@ -55,6 +55,7 @@ fn hardware_blockers(context: &Context<'_>, guest: &Guest) -> Vec<String> {
     disks
         .chain(others.into_iter().flatten())
         .chain(unmapped_networks(context.session, context.options, guest))
+        .chain(missing_options(context, guest))
         .collect()
 }
 
@@ -84,6 +85,9 @@ pub(super) async fn rows(
             Some(view)
                 if has_incomplete_volume(session, &session.urn(Kind::Instance, name)?, view).await? =>
             {
+                // Its NICs exist, whatever options they needed.
+                let missing = missing_options(context, guest);
+                blockers.retain(|blocker| !missing.contains(blocker));
                 state = "importing"
             }
             Some(_) => (state, blockers) = ("imported", Vec::new()),
