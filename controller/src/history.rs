@@ -1,8 +1,10 @@
-//! Audit trail maintenance: a replica that installed a snapshot backfills the trail from its peers, and rows past the retention
-//! period are removed.
+//! Audit trail maintenance: a replica that installed a snapshot backfills the trail and the usage records from its peers, and audit
+//! rows past the retention period are removed.
 //!
 //! The task needs no notifications: gaps are recorded in Postgres with the snapshot, and cleared with the rows that fill them. A
 //! peer serves only ranges that it has completely, so a trail with a gap is never taken for complete.
+
+mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -12,7 +14,9 @@ use std::time::Duration;
 use rempart_identity::require_controller;
 use rempart_proto::raft::v1::history_client::HistoryClient;
 use rempart_proto::raft::v1::history_server::{History as HistoryRpc, HistoryServer};
-use rempart_proto::raft::v1::{self as wire, AuditRequest, AuditResponse, MissingRequest, MissingResponse};
+use rempart_proto::raft::v1::{
+    self as wire, AuditRequest, AuditResponse, MissingRequest, MissingResponse, UsageRequest, UsageResponse,
+};
 use tokio::sync::watch;
 use tonic::{Code, Request, Response, Status};
 use uuid::Uuid;
@@ -104,6 +108,8 @@ async fn backfill_once(
         match fetch_from_peers(peers, &gap).await {
             Ok((peer, history)) => {
                 let (first, complete_to, rows) = (*gap.start(), history.complete_to, history.rows.len());
+                // The records come first, because the audit rows close the gap for both.
+                usage::copy(store, peers, peer, first..=complete_to).await?;
                 store.fill_audit_gap(first, &history).await.map_err(|error| error.to_string())?;
                 tracing::info!(peer, first, complete_to, rows, "backfilled the audit trail");
                 return Ok(BackfillProgress::Advanced);
@@ -215,7 +221,7 @@ fn to_wire(row: AuditRow) -> wire::AuditRow {
     }
 }
 
-/// Serves the audit trail to peers.
+/// Serves the audit trail and the usage records to peers.
 pub struct Server(Arc<Store>);
 
 /// The gRPC service of `store`'s history, for the listener between replicas.
@@ -237,6 +243,11 @@ impl HistoryRpc for Server {
             found.ok_or_else(|| Status::not_found("the requested range is not fully available here yet"))?;
         let rows = history.rows.into_iter().map(to_wire).collect();
         Ok(Response::new(AuditResponse { rows, complete_to: history.complete_to, trimmed: history.trimmed }))
+    }
+
+    async fn usage(&self, request: Request<UsageRequest>) -> Result<Response<UsageResponse>, Status> {
+        require_controller(&request)?;
+        usage::page(&self.0, request.into_inner()).await.map(Response::new)
     }
 
     async fn missing(&self, request: Request<MissingRequest>) -> Result<Response<MissingResponse>, Status> {

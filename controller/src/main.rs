@@ -169,7 +169,11 @@ fn backup(arguments: BackupArgs) -> anyhow::Result<()> {
         runtime.block_on(backup::offline::take(settings))?;
     print_line(&format!("{file}: {}", describe_backup(&head, resources as u64, audit)))?;
     for gap in missing {
-        print_line(&format!("not included: the audit trail of entries {} to {}", gap.start(), gap.end()))?;
+        print_line(&format!(
+            "not included: the audit trail of entries {} to {}, and their usage records",
+            gap.start(),
+            gap.end()
+        ))?;
     }
     print_line(
         "If several controllers remain, restore the backup with the highest term and, among those, the most entries \

@@ -40,7 +40,7 @@ use changes::ChangeTracker;
 use checkpoint::Checkpoint;
 use digest::{DigestCache, RecordedDigests};
 use recent::RecentChanges;
-use row::{audit_rows, row_of};
+use row::{audit_rows, row_of, usage_rows};
 
 /// A replica's State, as of the newest published entry. Cheap to clone.
 #[derive(Clone)]
@@ -208,6 +208,10 @@ impl Applier {
         }
         if let Some(log_index) = applied.dropped_answers_to {
             self.push(Write::DropAnswersUpTo { log_index }, 16);
+        }
+        for row in usage_rows(index, applied).filter(|_| !planted("usage-not-written")) {
+            let bytes = row.body.len();
+            self.push(Write::Usage(row), bytes);
         }
         if !applied.repeated {
             for row in audit_rows(index, envelope, applied, &self.state) {

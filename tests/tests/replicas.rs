@@ -13,6 +13,8 @@ use rustix::process::Signal;
 use serde_json::json;
 use tonic::Code;
 
+use crate::restore::usage;
+
 /// The size of an annotation, chosen so that the log quickly reaches a MiB.
 const NOTE_BYTES: usize = 1000;
 
@@ -67,10 +69,10 @@ async fn leader(operator: &Client) -> usize {
     usize::try_from(leader.id).expect("an id")
 }
 
-/// Waits until the controllers' databases are identical, including the audit trail from the first entry.
+/// Waits until the controllers' databases are identical, including the audit trail and the usage records from the first entry.
 async fn wait_for_equal_databases(layout: &Layout, ids: &[usize]) {
     let everything = "SELECT md5(string_agg(t::text, '' ORDER BY t::text)) FROM";
-    let tables = ["audit t", RESOURCES, ANSWERS];
+    let tables = ["audit t", "usage_record t", RESOURCES, ANSWERS];
     until_some("the databases to be the same", WAIT_TIMEOUT, || async {
         let digests: Vec<Vec<String>> = ids
             .iter()
@@ -84,6 +86,7 @@ async fn wait_for_equal_databases(layout: &Layout, ids: &[usize]) {
     .await;
     for id in ids {
         assert_eq!(query(layout, *id, "SELECT count(*) FROM audit_gap").expect("a row").trim(), "0");
+        assert_eq!(query(layout, *id, "SELECT count(*) FROM usage_record").expect("a row").trim(), "1");
     }
 }
 
@@ -101,6 +104,9 @@ async fn controllers_come_and_go() {
     let alice = client(&cluster, 1, "alice");
     assert_refused(alice.lead_replica(2).await, 403, "");
     assert_refused(alice.replicas().await.map(|_| ()), 403, "");
+
+    cluster.settled_version().await;
+    usage::delete_address(&alice, &usage::create_address(&operator, &alice).await).await;
 
     // Each controller compacts its log independently.
     write_much(&alice, "one").await;

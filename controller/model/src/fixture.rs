@@ -43,6 +43,8 @@ pub(crate) struct World {
     pub(crate) clock: i64,
     /// The acting subject; initially `alice`, who owns tenant `t1`.
     pub(crate) actor: String,
+    /// The usage records of all entries so far.
+    pub(crate) usage: Vec<crate::UsageRecord>,
     id_counter: u128,
 }
 
@@ -53,7 +55,13 @@ pub(crate) const BACKUP: Uuid = Uuid::from_u128(0xbac0);
 impl World {
     /// A State without history.
     pub(crate) fn blank() -> World {
-        World { state: State::default(), clock: START, actor: "alice".into(), id_counter: 0 }
+        World {
+            state: State::default(),
+            clock: START,
+            actor: "alice".into(),
+            usage: Vec::new(),
+            id_counter: 0,
+        }
     }
 
     /// A founded region `eu-1` with zones `a` and `b`, the shared catalogue, tenant `t1` with workspace `w1`, no host.
@@ -157,6 +165,7 @@ impl World {
             );
         }
         transcript::record_entry(&self.state, &applied);
+        self.usage.extend(applied.usage.iter().cloned());
         applied
     }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rempart_api::{Kind, Phase, Urn};
 
 use crate::core::object::instance::is_converged;
-use crate::core::object::{Detail, InstanceDetail, Object};
+use crate::core::object::{Detail, InstanceDetail, Meters, Object};
 use crate::core::spec::Spec;
 use crate::core::state::{State, WINDOW};
 use crate::core::transition::{Step, current_step, overdue};
@@ -30,6 +30,7 @@ impl State {
             }
             self.check_capture(object);
             self.check_migration(object);
+            self.check_interval(object);
         }
     }
 
@@ -117,6 +118,14 @@ impl State {
             let host = self.objects.get(&Urn::global(Kind::Host, &placement.host));
             assert!(host.is_some(), "{urn} is bound to an unknown host");
         }
+    }
+
+    /// Checks that no change has bypassed the meters. A reference may resolve to another SKU than at the last write.
+    fn check_interval(&self, object: &Object) {
+        let without_sku = |meters: Meters| Meters { sku: None, ..meters };
+        let (stored, measured) = (object.meters().cloned(), self.measure(object));
+        assert_eq!(stored.map(without_sku), measured.map(without_sku), "{}: meters", object.urn);
+        assert!(object.interval.iter().all(|open| open.since <= self.core.clock), "{}", object.urn);
     }
 
     /// Checks that an object in transition is in a step and in the `in_flight` index, and, as far as possible, the converse.

@@ -69,13 +69,14 @@ pub use self::core::object::{
     Failure, Fence, FenceObstacle, GuestImpact, Hardware, HardwareDisk, HardwareNic, HostAddresses,
     HostAssignment, HostCredential, HostDetail, ImageCapture, ImageDetail, ImageDownload, ImportedIdentity,
     ImportedTpm, IncomingPlacement, InstanceDetail, InstanceSettings, InternetAccess, IssuedCertificate,
-    Layout, Mac, MachineType, MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, ModelFootprint,
-    NatGatewayDetail, NicDetail, Object, ObservedState, OffCause, OrderChallenges, OrderFailure, Owner,
-    PendingBootVolume, PendingChange, PendingDataVolume, PendingSize, Placement, Preflight, Proof,
-    ProxyState, PublicIpDetail, ReadError, RescueMode, RescueSystem, RestoredFrom, RetainedCertificate,
-    SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail, ServedCertificate, ServiceDetail,
-    ServiceReport, ServiceState, SessionDetail, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume,
-    SparseMap, StoredModel, StoredPasskey, TargetDetail, UserDetail, VolumeBackups, VolumeDetail,
+    Layout, Mac, MachineType, MeteredPeriod, Meters, MigrationDetail, MigrationMember, MigrationTraits,
+    ModelDetail, ModelFootprint, NatGatewayDetail, NicDetail, Object, ObservedState, OffCause, OpenInterval,
+    OrderChallenges, OrderFailure, Owner, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize,
+    Placement, Preflight, Proof, ProxyState, PublicIpDetail, ReadError, RescueMode, RescueSystem,
+    RestoredFrom, RetainedCertificate, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail,
+    ServedCertificate, ServiceDetail, ServiceReport, ServiceState, SessionDetail, SnapshotDetail,
+    SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel, StoredPasskey, TargetDetail,
+    UserDetail, VolumeBackups, VolumeDetail,
 };
 #[cfg(feature = "planted")]
 pub use self::core::planted::plant;
@@ -94,6 +95,7 @@ pub use self::core::transition::{
     CurrentStep, Overdue, STEPS, Step, StepInfo, StepOwner, TimeoutPolicy, current_step, overdue,
 };
 pub use self::core::tx::ObjectChange;
+pub use self::core::tx::metering::UsageRecord;
 pub use self::core::version::ClusterVersion;
 pub use self::iam::users::{INVITATION_LIFETIME_MS, SecretKind};
 pub use apply::ApplyResult;

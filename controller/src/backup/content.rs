@@ -4,11 +4,13 @@
 //!   { "rempartBackup": 1, "backupId": .., "clusterId": .., "appliedIndex": .., .. }
 //!   { "caCertificate": .., "caKey": .., "issuerKey": .. }           the keys as sealed under root.key, base64
 //!   the State, in the lines of a snapshot's content (`replica/snapshot_codec.rs`)
+//!   { "usage": .. }  in format 2: for every usage record up to the applied index, in order
 //!   { "audit": .. }  for every row of the audit trail up to the applied index, in order
-//!   { "end": { "resources": .., "audit": .., "sha256": .., "mark": .. } }      the digest of all lines before; who wrote it
+//!   { "end": { "resources": .., "audit": .., "usage": .., "sha256": .., "mark": .. } }      the digest of all lines before; who wrote it
 //! ```
 //!
-//! The format is frozen: a new layout gets a new number in the first line, and this one stays readable forever.
+//! The formats are frozen: a new layout gets a new number in the first line, and the earlier ones stay readable forever. Format 2 is written only
+//! once the cluster is metered, so that the previous release can restore a backup for as long as a rollback is possible.
 //!
 //! The mark is a MAC made with the root key. Encryption to a public key does not authenticate the author, and a restore trusts the
 //! entire content.
@@ -25,10 +27,10 @@ use uuid::Uuid;
 
 use crate::pki::{SealedKeys, Sealer};
 use crate::replica::{now, snapshot_codec};
-use crate::store::AuditRow;
+use crate::store::{AuditRow, UsageKey, UsageRow};
 
-/// The layout that is written, and read.
-pub(super) const FORMAT: u32 = 1;
+/// The newest format, which adds usage records.
+pub(super) const FORMAT: u32 = 2;
 /// Longest line that is read: an object is far below it.
 const MAX_LINE_BYTES: u64 = 64 << 20;
 
@@ -66,7 +68,7 @@ impl BackupHeader {
     pub(super) fn of(state: &State, controllers: Vec<u64>) -> Option<BackupHeader> {
         let core = state.core();
         Some(BackupHeader {
-            rempart_backup: FORMAT,
+            rempart_backup: if core.metered.is_some() { FORMAT } else { 1 },
             backup_id: Uuid::now_v7(),
             cluster_id: core.cluster_id?,
             region: core.region.to_string(),
@@ -89,6 +91,9 @@ pub struct BackupTrailer {
     pub resources: u64,
     /// Rows of the audit trail.
     pub audit: u64,
+    /// Usage records; absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    usage: Option<u64>,
     sha256: String,
     /// Base64.
     mark: String,
@@ -97,8 +102,29 @@ pub struct BackupTrailer {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum BackupLine {
+    Usage(UsageLine),
     Audit(AuditLine),
     End(BackupTrailer),
+}
+
+/// A row of a backup's history.
+#[derive(Debug, PartialEq)]
+pub(super) enum HistoryRow {
+    Usage(UsageRow),
+    Audit(AuditRow),
+}
+
+/// A usage record.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct UsageLine {
+    index: i64,
+    ordinal: i32,
+    tenant_uid: Uuid,
+    uid: Uuid,
+    from_ms: i64,
+    to_ms: i64,
+    body: String,
 }
 
 /// A row of the audit trail.
@@ -127,6 +153,7 @@ impl<W: Write> BackupWriter<W> {
         let end = BackupTrailer {
             resources: state.object_count() as u64,
             audit: 0,
+            usage: None,
             sha256: String::new(),
             mark: String::new(),
         };
@@ -135,6 +162,13 @@ impl<W: Write> BackupWriter<W> {
         writer.line(keys)?;
         snapshot_codec::write(state, &mut writer)?;
         Ok(writer)
+    }
+
+    pub(super) fn usage(&mut self, row: UsageRow) -> io::Result<()> {
+        *self.trailer.usage.get_or_insert(0) += 1;
+        let UsageRow { key: UsageKey { log_index: index, ordinal }, tenant_uid, uid, from_ms, to_ms, body } =
+            row;
+        self.line(&BackupLine::Usage(UsageLine { index, ordinal, tenant_uid, uid, from_ms, to_ms, body }))
     }
 
     pub(super) fn audit(&mut self, row: AuditRow) -> io::Result<()> {
@@ -212,36 +246,42 @@ impl BackupContents {
     }
 }
 
-/// Reads a whole backup. `audit` receives the rows in order, before the backup's integrity is verified.
+/// Reads a whole backup. `history` receives the rows in order, before the backup's integrity is verified.
 ///
 /// # Errors
-/// `InvalidData` if the backup was altered; those of `audit`.
+/// `InvalidData` if the backup was altered; those of `history`.
 pub(super) fn read(
     input: &mut impl BufRead,
-    mut audit: impl FnMut(AuditRow) -> io::Result<()>,
+    mut history: impl FnMut(HistoryRow) -> io::Result<()>,
 ) -> io::Result<BackupContents> {
     let mut lines = LineReader { input, hasher: digest::Context::new(&digest::SHA256), text: String::new() };
     let found: FormatVersion = lines.next("its first line")?;
-    if found.rempart_backup != FORMAT {
-        let why = format!("it has format {}, but this version reads format {FORMAT}", found.rempart_backup);
+    if !(1..=FORMAT).contains(&found.rempart_backup) {
+        let why =
+            format!("it has format {}, but this version reads formats 1 to {FORMAT}", found.rempart_backup);
         return Err(invalid_backup(&why));
     }
     let head: BackupHeader = lines.reparse("its first line")?;
     let keys: SealedKeys = lines.next("its key record")?;
     lines.read()?;
     let mut reading = snapshot_codec::StateDecoder::begin(&lines.text)?;
-    let mut rows = 0;
+    let (mut rows, mut records) = (0, 0);
     loop {
         let before = lines.hasher.clone();
         lines.read()?;
-        if !lines.text.starts_with("{\"audit\"") && !lines.text.starts_with("{\"end\"") {
+        if !["{\"usage\"", "{\"audit\"", "{\"end\""].iter().any(|start| lines.text.starts_with(start)) {
             reading.take(&lines.text)?;
             continue;
         }
         match lines.reparse("a line")? {
+            BackupLine::Usage(UsageLine { index, ordinal, tenant_uid, uid, from_ms, to_ms, body }) => {
+                records += 1;
+                let key = UsageKey { log_index: index, ordinal };
+                history(HistoryRow::Usage(UsageRow { key, tenant_uid, uid, from_ms, to_ms, body }))?;
+            }
             BackupLine::Audit(row) => {
                 rows += 1;
-                audit(AuditRow {
+                history(HistoryRow::Audit(AuditRow {
                     log_index: row.index,
                     ordinal: row.ordinal,
                     at_ms: row.at_ms,
@@ -250,11 +290,11 @@ pub(super) fn read(
                     action: row.action,
                     subject: row.subject,
                     outcome: row.outcome,
-                })?;
+                }))?;
             }
             BackupLine::End(end) => {
                 let sum = before.finish().as_ref().to_vec();
-                if hex(&sum) != end.sha256 || rows != end.audit {
+                if hex(&sum) != end.sha256 || rows != end.audit || records != end.usage.unwrap_or(0) {
                     return Err(invalid_backup("its digest or counts do not match its end record"));
                 }
                 lines.expect_eof()?;

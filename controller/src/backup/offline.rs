@@ -51,7 +51,7 @@ pub struct BackupResult {
     pub resources: usize,
     /// Rows of the audit trail.
     pub audit_rows: u64,
-    /// Entries whose rows of the audit trail this controller had still to fetch from the others.
+    /// Entries whose audit rows and usage records this controller had still to fetch from the others.
     pub missing: Vec<RangeInclusive<u64>>,
 }
 
@@ -92,7 +92,7 @@ pub async fn take(settings: OfflineBackupSettings) -> anyhow::Result<BackupResul
         let (store, runtime, to) = (store.clone(), Handle::current(), to.clone());
         let is_external = settings.database_url.is_some();
         let work = move || {
-            let Replay { state, term, applied, missing, rows, controllers } =
+            let Replay { state, term, applied, missing, rows, usage, controllers } =
                 Replay::run(start, log.as_ref()).map_err(add_without_log_hint)?;
             if applied.is_none() && is_external {
                 bail!(
@@ -108,7 +108,15 @@ pub async fn take(settings: OfflineBackupSettings) -> anyhow::Result<BackupResul
             let resources = state.object_count();
             let mut trail = trail(applied, &missing, |gap| gap_marker(gap, head.backup_id, head.taken_at));
             trail.push(TrailSource::InMemory(rows));
-            let work = BackupJob { header: head.clone(), keys, state: Arc::new(state), store, trail, sealer };
+            let work = BackupJob {
+                header: head.clone(),
+                keys,
+                state: Arc::new(state),
+                store,
+                trail,
+                replayed_usage: usage,
+                sealer,
+            };
             let written = work.write(&recipients, BufWriter::new(file.as_file()), &runtime);
             let audit = written.and_then(|audit| finish(file, &to).map(|()| audit));
             let audit = audit.with_context(|| format!("writing {}", to.display()))?;

@@ -19,7 +19,7 @@ use crate::pki::{ClusterDir, PkiError, SealedKeys, Sealer};
 use crate::raft::Node;
 use crate::replica::Replica;
 use crate::service::{Caller, Service, ServiceError};
-use crate::store::{AuditRow, Store, StoreError};
+use crate::store::{AuditRow, Store, StoreError, UsageKey, UsageRow};
 
 /// Maximum number of recipients of a backup.
 const MAX_RECIPIENTS: usize = 16;
@@ -32,8 +32,8 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time a backup waits for the previous one to finish.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Rows of the audit trail that are read at a time.
-const AUDIT_BATCH_ROWS: u32 = 500;
+/// Audit rows or usage records that are read at a time.
+const BATCH_ROWS: u32 = 500;
 
 /// The bytes of a backup. An error is always the last item; a stream without one is complete.
 pub type BackupStream = ReceiverStream<io::Result<Bytes>>;
@@ -140,7 +140,7 @@ impl Backups {
         tracing::info!(backup = %head.backup_id, subject = caller.subject, "taking a backup");
         let trail = vec![TrailSource::Stored(0..=head.applied_index)];
         let (store, sealer) = (inner.store.clone(), inner.sealer.clone());
-        let work = BackupJob { header: head, keys, state, store, trail, sealer };
+        let work = BackupJob { header: head, keys, state, store, trail, replayed_usage: Vec::new(), sealer };
         tokio::task::spawn_blocking(move || {
             work.run(&recipients, sender);
             drop(turn);
@@ -196,6 +196,8 @@ pub(super) struct BackupJob {
     pub(super) store: Arc<Store>,
     /// In order.
     pub(super) trail: Vec<TrailSource>,
+    /// The usage records that follow those in the store.
+    pub(super) replayed_usage: Vec<UsageRow>,
     pub(super) sealer: Arc<Sealer>,
 }
 
@@ -219,9 +221,18 @@ impl BackupJob {
 
     /// Writes the backup and returns its number of audit rows.
     pub(super) fn write(self, recipients: &[Recipient], to: impl Write, runtime: &Handle) -> io::Result<u64> {
-        let BackupJob { header: head, keys, state, store, trail, sealer } = self;
+        let BackupJob { header: head, keys, state, store, trail, replayed_usage, sealer } = self;
         let mut writer = BackupWriter::begin(AgeEncryptor::begin(recipients, to)?, &head, &keys, &state)?;
         drop(state);
+        let mut next = UsageKey::first_of(0);
+        loop {
+            let page = runtime.block_on(store.usage(next, head.applied_index, BATCH_ROWS));
+            let page = page.map_err(io::Error::other)?;
+            let Some(newest) = page.last() else { break };
+            next = newest.key.next();
+            page.into_iter().try_for_each(|row| writer.usage(row))?;
+        }
+        replayed_usage.into_iter().try_for_each(|row| writer.usage(row))?;
         let mut rows = 0;
         let mut put = |some: Vec<AuditRow>| {
             rows += some.len() as u64;
@@ -236,9 +247,8 @@ impl BackupJob {
                 }
             };
             while next <= last {
-                let some = runtime
-                    .block_on(store.history(next..=last, AUDIT_BATCH_ROWS))
-                    .map_err(io::Error::other)?;
+                let some =
+                    runtime.block_on(store.history(next..=last, BATCH_ROWS)).map_err(io::Error::other)?;
                 let some =
                     some.ok_or_else(|| io::Error::other("part of the audit trail is no longer available"))?;
                 put(some.rows)?;

@@ -18,14 +18,14 @@ use rempart_model::{RestoreState, State};
 use tokio::runtime::Handle;
 
 use super::age::{AgeDecryptor, InvalidKey, identities};
-use super::content::{self, BackupContents, BackupHeader, BackupTrailer};
+use super::content::{self, BackupContents, BackupHeader, BackupTrailer, HistoryRow};
 use crate::pki::{ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME, PkiError, RecoveredKeys, recover};
 use crate::raft;
 use crate::replica::{now, snapshot_codec};
-use crate::store::{self, AuditHistory, AuditRow, Source, Store, StoreError};
+use crate::store::{self, AuditHistory, AuditRow, Source, Store, StoreError, UsageRow};
 
-/// Rows of the audit trail that are written at a time, at least.
-const AUDIT_BATCH_ROWS: usize = 500;
+/// Audit rows or usage records that are written at a time, at least.
+const BATCH_ROWS: usize = 500;
 const BUFFER_BYTES: usize = 1 << 20;
 /// The one entry allowed in the data directory: image data copied there beforehand.
 const BLOBS_DIR: &str = "blobs";
@@ -167,7 +167,7 @@ pub fn verify(settings: RestoreSettings) -> Result<VerifiedBackup, RestoreError>
 /// Reads the backup to its end.
 fn read(
     settings: &RestoreSettings,
-    audit: impl FnMut(AuditRow) -> io::Result<()>,
+    history: impl FnMut(HistoryRow) -> io::Result<()>,
 ) -> Result<BackupContents, RestoreError> {
     let text = read_secret(&settings.identity).map_err(RestoreError::File)?;
     let identity = |why| RestoreError::Identity { path: settings.identity.clone(), why };
@@ -175,7 +175,7 @@ fn read(
     let bad = |why| RestoreError::Backup { path: settings.backup.clone(), why };
     let file = File::open(&settings.backup).map_err(bad)?;
     let clear = AgeDecryptor::begin(&keys, BufReader::with_capacity(BUFFER_BYTES, file)).map_err(bad)?;
-    content::read(&mut BufReader::with_capacity(BUFFER_BYTES, clear), audit).map_err(bad)
+    content::read(&mut BufReader::with_capacity(BUFFER_BYTES, clear), history).map_err(bad)
 }
 
 fn check_data_dir(path: &Path) -> Result<(), RestoreError> {
@@ -236,7 +236,7 @@ impl VerifiedBackup {
             return Err("the database already holds a controller's state; specify an empty database".into());
         }
         store.commit(&snapshot_codec::as_first_batch(&state, &position)).await?;
-        let filled = write_audit_trail(store.clone(), settings.clone(), head.applied_index).await;
+        let filled = write_history(store.clone(), settings.clone(), head.applied_index).await;
         store.close().await;
         filled?;
         let log_dir = settings.data_dir.join("log");
@@ -257,8 +257,8 @@ async fn open(settings: &RestoreSettings, head: &BackupHeader) -> Result<Arc<Sto
     Ok(Arc::new(store::open(&source, identity).await?))
 }
 
-/// Writes the audit trail. Reads the backup a second time, so that memory use does not grow with the trail.
-async fn write_audit_trail(
+/// Writes the usage records and the audit trail. Reads the backup a second time, so that memory use does not grow with them.
+async fn write_history(
     store: Arc<Store>,
     settings: RestoreSettings,
     last: u64,
@@ -272,10 +272,23 @@ async fn write_audit_trail(
             first = complete_to + 1;
             Ok(())
         };
+        let mut records = Vec::<UsageRow>::new();
+        let add = |records: &[UsageRow]| runtime.block_on(store.add_usage(records)).map_err(io::Error::other);
         read(&settings, |row| {
+            let row = match row {
+                HistoryRow::Audit(row) => row,
+                HistoryRow::Usage(record) => {
+                    records.push(record);
+                    return if records.len() < BATCH_ROWS {
+                        Ok(())
+                    } else {
+                        add(&std::mem::take(&mut records))
+                    };
+                }
+            };
             // All rows of an entry go together.
             if let Some(before) = rows.last().map(|before| before.log_index)
-                && rows.len() >= AUDIT_BATCH_ROWS
+                && rows.len() >= BATCH_ROWS
                 && before != row.log_index
             {
                 put(std::mem::take(&mut rows), before.unsigned_abs())?;
@@ -283,6 +296,7 @@ async fn write_audit_trail(
             rows.push(row);
             Ok(())
         })?;
+        add(&records)?;
         put(rows, last)?;
         Ok(())
     };

@@ -8,11 +8,12 @@ use rempart_model::{Command, ENVELOPE_FORMAT, Envelope, FoundCommand, State};
 use uuid::Uuid;
 
 use super::age::{AgeEncryptor, Identity};
-use super::content::{self, BackupHeader, BackupWriter, FORMAT};
+use super::content::{self, BackupHeader, BackupWriter, FORMAT, HistoryRow};
 use super::restore::{self, RestoreSettings};
 use crate::pki::{ClusterDir, ClusterIdentity, SealedKeys, Sealer};
 use crate::replica::now;
 use crate::store::AuditRow;
+use crate::store::testing::usage;
 
 /// A cluster whose keys are in a directory, and a key pair for its backups.
 struct Fixture {
@@ -86,6 +87,7 @@ impl Fixture {
     /// Returns an unencrypted backup.
     fn plaintext(&self, sealer: &Sealer) -> Vec<u8> {
         let mut writer = BackupWriter::begin(Vec::new(), &self.head(), &self.keys(), &self.state()).unwrap();
+        writer.usage(usage(3, 0)).unwrap();
         writer.audit(row(2)).unwrap();
         writer.audit(row(3)).unwrap();
         writer.finish(sealer).unwrap()
@@ -161,7 +163,7 @@ fn backup_round_trips() {
         Ok(())
     });
     let contents = contents.unwrap();
-    assert_eq!(rows, [row(2), row(3)]);
+    assert_eq!(rows, [HistoryRow::Usage(usage(3, 0)), HistoryRow::Audit(row(2)), HistoryRow::Audit(row(3))]);
     assert_eq!((contents.trailer.resources, contents.trailer.audit), (1, 2));
     assert_eq!(contents.keys, fixture.keys());
     assert!(contents.is_marked_by(&fixture.sealer()));
@@ -300,8 +302,24 @@ fn format_1_matches_golden_lines() {
         io::Result::Ok(())
     });
     let contents = contents.unwrap();
-    assert_eq!(rows, [row(2), row(3)]);
+    assert_eq!(rows, [row(2), row(3)].map(HistoryRow::Audit));
     assert_eq!(contents.header.controllers, [1, 2, 3]);
     assert_eq!((contents.state.object_count(), contents.trailer.audit), (1, 2));
     assert_eq!(contents.keys.ca_key, "c2VhbGVk");
+}
+
+#[test]
+fn format_2_matches_golden_lines() {
+    let mut rows = Vec::new();
+    let contents = content::read(&mut &include_bytes!("testdata/format2.jsonl")[..], |row| {
+        rows.push(row);
+        io::Result::Ok(())
+    });
+    assert_eq!(contents.unwrap().header.rempart_backup, 2);
+    assert_eq!(rows, [HistoryRow::Usage(usage(3, 0)), HistoryRow::Audit(row(2)), HistoryRow::Audit(row(3))]);
+}
+
+#[test]
+fn cluster_that_can_still_be_rolled_back_writes_format_1() {
+    assert_eq!(BackupHeader::of(&fixture().state(), Vec::new()).unwrap().rempart_backup, 1);
 }

@@ -7,10 +7,10 @@ use std::ops::RangeInclusive;
 
 use rempart_model::{Envelope, State};
 
-use super::row::audit_rows;
+use super::row::{audit_rows, usage_rows};
 use super::{StartState, snapshot_codec};
 use crate::raft::{LoggedEntry, Payload, Position, StoppedLog};
-use crate::store::AuditRow;
+use crate::store::{AuditRow, UsageRow};
 
 /// The result of replaying a stopped controller's log.
 pub struct Replay {
@@ -24,6 +24,8 @@ pub struct Replay {
     pub missing: Option<RangeInclusive<u64>>,
     /// Audit rows of the replayed entries, which follow those.
     pub rows: Vec<AuditRow>,
+    /// Usage records of the replayed entries.
+    pub usage: Vec<UsageRow>,
     /// Ids of all controllers that took part.
     pub controllers: BTreeSet<u64>,
 }
@@ -36,8 +38,15 @@ impl Replay {
     pub fn run(start: StartState, log: Option<&StoppedLog>) -> io::Result<Replay> {
         let StartState { state, resume, .. } = start;
         let applied = resume.as_ref().map(Position::index);
-        let mut replay =
-            Replay { state, term: 0, applied, missing: None, rows: Vec::new(), controllers: BTreeSet::new() };
+        let mut replay = Replay {
+            state,
+            term: 0,
+            applied,
+            missing: None,
+            rows: Vec::new(),
+            usage: Vec::new(),
+            controllers: BTreeSet::new(),
+        };
         let mut next = replay.reached(resume.as_ref());
         let Some(log) = log else { return Ok(replay) };
         if let Some(applied) = applied {
@@ -73,6 +82,7 @@ impl Replay {
             Payload::Proposal(bytes) => {
                 let envelope = Envelope::decode(bytes).map_err(io::Error::other)?;
                 let applied = self.state.apply(index, &envelope);
+                self.usage.extend(usage_rows(index, &applied));
                 if !applied.repeated {
                     self.rows.extend(audit_rows(index, &envelope, &applied, &self.state));
                 }

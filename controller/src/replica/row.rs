@@ -1,4 +1,4 @@
-//! Builds the Postgres rows for objects and for the audit trail.
+//! Builds the Postgres rows for objects, for usage records and for the audit trail.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use rempart_model::{
 };
 
 use super::to_text;
-use crate::store::{AuditRow, ResourceRow};
+use crate::store::{AuditRow, ResourceRow, UsageKey, UsageRow};
 
 pub(super) fn row_of(object: &Object) -> ResourceRow {
     let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
@@ -25,6 +25,18 @@ pub(super) fn row_of(object: &Object) -> ResourceRow {
         deleted_at_ms: object.deleted_at.map(|at| at.unix_ms()),
         body: to_text(object),
     }
+}
+
+/// Returns the rows for the usage intervals that an entry has closed.
+pub(super) fn usage_rows(index: u64, applied: &ApplyResult) -> impl Iterator<Item = UsageRow> {
+    applied.usage.iter().zip(0..).map(move |(record, ordinal)| UsageRow {
+        key: UsageKey { ordinal, ..UsageKey::first_of(index) },
+        tenant_uid: record.tenant_uid,
+        uid: record.uid,
+        from_ms: record.from.unix_ms(),
+        to_ms: record.to.unix_ms(),
+        body: to_text(record),
+    })
 }
 
 /// Maximum number of overdue objects named in one audit row. Each object's own row records its expiry.

@@ -2,7 +2,7 @@
 //! `docs/design/0009-simulation.md` lists the location of each and the check that finds it.
 
 /// Bugs that are found within seconds, which `make soak PART=simulation` verifies. The names are those passed to `planted`.
-pub(super) const QUICK: [&str; 13] = [
+pub(super) const QUICK: [&str; 15] = [
     "fsync-skipped",
     "vote-not-durable",
     "apply-skips-one",
@@ -16,6 +16,8 @@ pub(super) const QUICK: [&str; 13] = [
     "quota-unchecked",
     "address-given-twice",
     "epoch-runs-back",
+    "usage-not-written",
+    "interval-starts-at-creation",
 ];
 
 /// Bugs of migrations, which only some seeds have. `make soak PART=simulation` verifies the first two.

@@ -20,6 +20,8 @@ pub(super) struct LedgerData {
     violation: Option<String>,
     /// By index: hashes of the entry and its outcome, from the first replica that applied it.
     applied: BTreeMap<u64, (u64, u64)>,
+    /// The applied entries that have a command.
+    pub(super) log: BTreeMap<u64, Envelope>,
     /// By index: the State after it.
     states: BTreeMap<u64, (u64, String)>,
     /// By request: the index at which it was first applied and accepted.
@@ -97,6 +99,7 @@ impl Ledger {
             ));
         }
         let Some(envelope) = proposal.and_then(|bytes| Envelope::decode(bytes).ok()) else { return };
+        pages.log.entry(index).or_insert_with(|| envelope.clone());
         let Some(Ok(answer)) = outcome else { return };
         let first = *pages.effects.entry(envelope.request_id).or_insert(index);
         if pages.refused.contains(&envelope.request_id) {

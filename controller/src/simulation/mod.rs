@@ -22,6 +22,7 @@ mod hosts;
 mod invariants;
 mod ledger;
 mod machine;
+mod metering;
 mod migrations;
 mod network;
 mod rng;

@@ -22,7 +22,7 @@ const SEEDS_PER_BUG: usize = 40;
 const TIME_PER_BUG: Duration = Duration::from_secs(600);
 
 /// Events that the fixed seeds together must cover, or they prove nothing.
-const EXERCISED: [&str; 33] = [
+const EXERCISED: [&str; 34] = [
     "acknowledged",
     "asked again",
     "batch acknowledged",
@@ -54,6 +54,7 @@ const EXERCISED: [&str; 33] = [
     "snapshot installed",
     "stop",
     "unsynced bytes at a crash",
+    "usage record",
     "weather",
     "workflow acknowledged",
 ];

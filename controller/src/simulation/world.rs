@@ -30,11 +30,11 @@ use super::faults::FaultInjector;
 use super::hosts::Host;
 use super::invariants::{InvariantChecker, check_history};
 use super::ledger::Ledger;
-use super::migrations;
 use super::network::{Content, FIRST_CLIENT_ADDRESS, Network, Packet};
 use super::rng::{Rng, hash};
 use super::setup::script;
 use super::workflows;
+use super::{metering, migrations};
 
 /// Duration of one step.
 pub(super) const STEP_MS: u64 = 10;
@@ -253,6 +253,7 @@ impl World {
         }
         self.invariants.newest.check();
         check_history(&self.databases, &self.ledger);
+        metering::check(&self.databases, &self.ledger);
         self.log_event("at rest");
     }
 

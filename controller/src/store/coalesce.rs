@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use super::rows::{AuditRow, FullState, ResourceRow, Write};
+use super::rows::{AuditRow, FullState, ResourceRow, UsageRow, Write};
 
 /// The net work of one transaction: first replace, then drop and delete, then put and append. Ordered by uid, so that adjacent index
 /// entries are written consecutively.
@@ -23,6 +23,8 @@ pub(super) struct CoalescedWrites<'w> {
     pub(super) answers: Vec<(Uuid, u64, &'w str)>,
     /// Audit rows in order; never coalesced.
     pub(super) audit: Vec<&'w AuditRow>,
+    /// Usage records in order.
+    pub(super) usage: Vec<&'w UsageRow>,
     /// Ranges of entries (first, last) whose audit rows are missing.
     pub(super) audit_gaps: Vec<(u64, u64)>,
 }
@@ -45,6 +47,7 @@ impl<'w> CoalescedWrites<'w> {
                     end.drop_answers_up_to = end.drop_answers_up_to.max(Some(*log_index));
                 }
                 Write::Audit(row) => end.audit.push(row),
+                Write::Usage(row) => end.usage.push(row),
                 Write::AuditGap { first, last } => end.audit_gaps.push((*first, *last)),
                 Write::Replace(full_state) => {
                     end.replace = Some(full_state);

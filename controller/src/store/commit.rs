@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::coalesce::CoalescedWrites;
 use super::rows::{AuditRow, Batch, FullState, ResourceRow};
 use super::session::DbEndpoint;
-use super::{StoreError, history};
+use super::{StoreError, history, usage};
 
 /// Rows per statement in bulk writes.
 const ROWS_PER_STATEMENT: usize = 2000;
@@ -47,6 +47,7 @@ pub(super) async fn commit(
     put_resources(connection, writes.put().collect()).await.map_err(db.failed("write resources"))?;
     put_answers(connection, &writes.answers).await.map_err(db.failed("write answers"))?;
     append_audit(connection, &writes.audit).await.map_err(db.failed("append to the audit trail"))?;
+    usage::insert(connection, &writes.usage).await.map_err(db.failed("add usage records"))?;
     history::record_gaps(connection, &writes.audit_gaps)
         .await
         .map_err(db.failed("record gaps in the audit trail"))?;
@@ -228,7 +229,7 @@ pub(super) async fn append_audit(
 }
 
 /// Collects one field of every row, as an array for `unnest`.
-fn column<'r, R, T>(rows: &[&'r R], field: impl Fn(&'r R) -> T) -> Vec<T> {
+pub(super) fn column<'r, R, T>(rows: &[&'r R], field: impl Fn(&'r R) -> T) -> Vec<T> {
     rows.iter().map(|row| field(row)).collect()
 }
 

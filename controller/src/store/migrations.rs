@@ -9,12 +9,13 @@ use sqlx::SqlStr;
 use sqlx::migrate::{Migration, MigrationType, Migrator};
 
 /// Number, name and SQL of each migration. The database stores the checksum of the SQL.
-const FILES: [(i64, &str, &str); 5] = [
+const FILES: [(i64, &str, &str); 6] = [
     (1, "create store", include_str!("../../../migrations/0001_create_store.sql")),
     (2, "add audit gap", include_str!("../../../migrations/0002_add_audit_gap.sql")),
     (3, "add digest", include_str!("../../../migrations/0003_add_digest.sql")),
     (4, "key by uid", include_str!("../../../migrations/0004_key_by_uid.sql")),
     (5, "let audit be trimmed", include_str!("../../../migrations/0005_let_audit_be_trimmed.sql")),
+    (6, "add usage record", include_str!("../../../migrations/0006_add_usage_record.sql")),
 ];
 
 pub(super) static MIGRATIONS: LazyLock<Migrator> = LazyLock::new(|| {

@@ -7,9 +7,9 @@
 //! ```
 //!
 //! The Raft log is the source of truth, and reads are served from memory. Postgres is the checkpoint from which both resume after a
-//! restart, and the only store of the audit trail. Invariants:
+//! restart, and the only store of the audit trail and of usage records. Invariants:
 //!
-//! - Rows, answers, audit rows and their applied index change atomically, in one transaction.
+//! - Rows, answers, audit rows, usage records and their applied index change atomically, in one transaction.
 //! - No batch is applied twice, skipped, or applied to a database that is not exactly at the index the batch follows.
 //! - Only the session that holds the database's lock writes, and only for the replica whose identity is stamped on the database.
 //! - Only durable data counts as flushed: the store refuses a server without `fsync` and `full_page_writes`.
@@ -29,6 +29,7 @@ mod search;
 mod session;
 #[cfg(test)]
 pub(crate) mod simulated;
+mod usage;
 
 #[cfg(test)]
 pub(crate) mod testing;
@@ -46,7 +47,9 @@ use uuid::Uuid;
 
 pub use error::StoreError;
 pub use history::AuditHistory;
-pub use rows::{AuditRow, Batch, FullState, LazyMark, LoadedRows, LogMark, ResourceRow, Rows, Write};
+pub use rows::{
+    AuditRow, Batch, FullState, LazyMark, LoadedRows, LogMark, ResourceRow, Rows, UsageKey, UsageRow, Write,
+};
 pub use search::{AuditSearch, AuditSearchPage};
 
 use embedded::EmbeddedPostgres;

@@ -65,9 +65,11 @@ pub enum Write {
     },
     /// Append one audit row. Its key must be new.
     Audit(AuditRow),
-    /// Replace every resource and answer with those of another State (a Raft snapshot). The audit trail is kept.
+    /// Append one usage record.
+    Usage(UsageRow),
+    /// Replace every resource and answer with those of another State (a Raft snapshot). The audit trail and the usage records are kept.
     Replace(FullState),
-    /// Record that the audit rows of these entries are missing, and must be fetched from another replica.
+    /// Record that the audit rows and usage records of these entries are missing, and must be fetched from another replica.
     AuditGap {
         /// The first entry of the gap.
         first: u64,
@@ -161,6 +163,46 @@ impl AuditRow {
     }
 }
 
+/// The position of a usage record, which is identical on every replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct UsageKey {
+    /// Log index of the entry that closed the interval.
+    pub log_index: i64,
+    /// Position among the records of that entry.
+    pub ordinal: i32,
+}
+
+impl UsageKey {
+    /// Returns the key of an entry's first record.
+    #[must_use]
+    pub fn first_of(log_index: u64) -> UsageKey {
+        UsageKey { log_index: i64::try_from(log_index).unwrap_or(i64::MAX), ordinal: 0 }
+    }
+
+    /// Returns the smallest key after this one.
+    #[must_use]
+    pub fn next(self) -> UsageKey {
+        UsageKey { ordinal: self.ordinal + 1, ..self }
+    }
+}
+
+/// One usage record. Times are milliseconds since 1970 UTC by the clock of State.
+#[derive(Clone, Debug, PartialEq)]
+pub struct UsageRow {
+    /// The primary key.
+    pub key: UsageKey,
+    /// The uid of the tenant.
+    pub tenant_uid: Uuid,
+    /// The uid of the resource.
+    pub uid: Uuid,
+    /// The start of the interval.
+    pub from_ms: i64,
+    /// The end of the interval.
+    pub to_ms: i64,
+    /// The whole record as JSON text.
+    pub body: String,
+}
+
 /// The effects of one or more consecutive log entries, committed atomically.
 ///
 /// A batch records the applied index that it follows. So a resent batch (a connection may die between COMMIT and its
@@ -243,6 +285,7 @@ impl Write {
                 Write::Audit(row) => {
                     row.actor.len() + row.action.len() + row.subject.len() + row.outcome.len()
                 }
+                Write::Usage(row) => row.body.len(),
                 Write::Replace(full_state) => full_state.0.bytes(),
                 Write::DeleteResource(_) | Write::DropAnswersUpTo { .. } | Write::AuditGap { .. } => 0,
             }

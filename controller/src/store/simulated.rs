@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::coalesce::CoalescedWrites;
 use super::projection::BatchStore;
-use super::rows::{AuditRow, Batch, LoadedRows, LogMark, ResourceRow};
+use super::rows::{AuditRow, Batch, LoadedRows, LogMark, ResourceRow, UsageKey, UsageRow};
 use super::{StoreError, embedded};
 
 /// The contents of a database.
@@ -25,6 +25,10 @@ pub(crate) struct Tables {
     pub(crate) answers: BTreeMap<Uuid, (u64, String)>,
     /// The audit trail.
     pub(crate) audit: BTreeMap<(i64, i32), AuditRow>,
+    /// The usage records.
+    pub(crate) usage: BTreeMap<UsageKey, UsageRow>,
+    /// The ranges of entries (first, last) whose history is missing.
+    pub(crate) gaps: Vec<(u64, u64)>,
     /// Whether the database is unreachable.
     pub(crate) is_down: bool,
     /// Transactions so far.
@@ -92,6 +96,8 @@ impl Tables {
         for row in &writes.audit {
             self.audit.insert((row.log_index, row.ordinal), (*row).clone());
         }
+        self.usage.extend(writes.usage.iter().map(|row| (row.key, (*row).clone())));
+        self.gaps.extend(writes.audit_gaps);
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::sync::OnceCell;
 use uuid::Uuid;
 
 use super::embedded::{EmbeddedPostgres, Settings};
-use super::rows::{AuditRow, Batch, FullState, LogMark, ResourceRow, Rows, Write};
+use super::rows::{AuditRow, Batch, FullState, LogMark, ResourceRow, Rows, UsageKey, UsageRow, Write};
 use super::{Identity, Source, Store};
 
 pub(crate) const IDENTITY: Identity =
@@ -103,6 +103,18 @@ pub(crate) fn audit(log_index: i64, ordinal: i32) -> AuditRow {
         action: "instance.put".to_owned(),
         subject: "acme/web/one".to_owned(),
         outcome: r#"{"status":201}"#.to_owned(),
+    }
+}
+
+pub(crate) fn usage(log_index: i64, ordinal: i32) -> UsageRow {
+    let (key, body) = (UsageKey { log_index, ordinal }, r#"{ "meters": {} }"#.to_owned());
+    UsageRow {
+        key,
+        tenant_uid: uid("acme"),
+        uid: uid("web"),
+        from_ms: 1_700_000_000_000,
+        to_ms: 1_700_000_000_001,
+        body,
     }
 }
 

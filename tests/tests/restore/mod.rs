@@ -6,6 +6,7 @@ mod attached;
 mod fencing;
 mod interrupted;
 mod quorum_loss;
+pub(crate) mod usage;
 mod volume_backups;
 
 use std::os::unix::fs::PermissionsExt as _;
@@ -113,10 +114,13 @@ fn query(data_dir: &Path, sql: &str) -> String {
 }
 
 fn history_up_to(layout: &Layout, id: usize, index: u64) -> String {
-    let sql = format!(
-        "SELECT count(*) || ' ' || md5(string_agg(a::text, '' ORDER BY log_index, ordinal)) FROM audit a WHERE log_index <= {index}"
-    );
-    query(&layout.data_dir(id), &sql)
+    let digest = |table: &str| {
+        let sql = format!(
+            "SELECT count(*) || ' ' || md5(string_agg(a::text, '' ORDER BY log_index, ordinal)) FROM {table} a WHERE log_index <= {index}"
+        );
+        query(&layout.data_dir(id), &sql)
+    };
+    ["audit", "usage_record"].map(digest).join("\n")
 }
 
 async fn restoration(operator: &Client) -> Result<Restoration, String> {
@@ -223,6 +227,7 @@ async fn cluster_is_restored_under_running_guests() {
         rest.split(',').next().and_then(|number| number.parse().ok()).expect("a number")
     };
     let history = history_up_to(&layout, 1, index);
+    assert_eq!(history.lines().count(), 2, "starting the guests has closed intervals");
     let agent = lab.daemon.take().expect("it runs");
     agent.signal(Signal::STOP);
     (1..=3).for_each(|id| lab.cluster.kill(id));

@@ -72,6 +72,10 @@ async fn cluster_is_restored_from_one_surviving_controller() {
     })
     .await;
 
+    cluster.settled_version().await;
+    let address =
+        super::usage::create_address(&operator, &cluster.client(2, "alice").expect("a client")).await;
+
     // Pause the survivor's database.
     let postgres = postmaster(&layout, 1).expect("it runs").as_raw_nonzero().get().unsigned_abs();
     let signal = |signal| {
@@ -81,6 +85,7 @@ async fn cluster_is_restored_from_one_surviving_controller() {
     };
     signal(Signal::STOP);
     let alice = cluster.client(2, "alice").expect("a client");
+    super::usage::delete_address(&alice, &address).await;
     for number in 0..20 {
         alice.put(&workspace(number), &json!({})).await.expect("accepted");
     }
@@ -131,11 +136,13 @@ async fn cluster_is_restored_from_one_surviving_controller() {
     for number in 0..20 {
         alice.get(&workspace(number)).await.expect("it was acknowledged");
     }
-    let trail = "SELECT count(*) FROM audit WHERE action = 'put' AND actor = 'alice'";
+    let trail = "SELECT count(*) FROM audit WHERE action = 'put' AND actor = 'alice' AND subject NOT LIKE '%metered%'";
     until_some("the audit trail to record the actor", WAIT_TIMEOUT, || async {
         let rows = super::query(&layout.data_dir(4), trail);
         if rows == "20" { Ok(()) } else { Err(rows) }
     })
     .await;
+    let metered = "SELECT body->>'urn' FROM usage_record";
+    assert_eq!(super::query(&layout.data_dir(4), metered), address.to_string());
     alice.put(&workspace(20), &json!({})).await.expect("it goes on");
 }

@@ -29,6 +29,7 @@ use crate::core::planted::planted;
 use crate::core::refusal::{Faults as _, Refusal};
 use crate::core::spec::Spec;
 use crate::core::state::{State, WINDOW};
+use crate::core::tx::metering::UsageRecord;
 use crate::core::tx::{CREATED_PHASES, ObjectChange, Tx};
 
 /// The effects of applying an entry.
@@ -38,6 +39,8 @@ pub struct ApplyResult {
     pub outcome: Outcome,
     /// Objects that differ afterwards, in the order of storage.
     pub changes: Vec<ObjectChange>,
+    /// The usage intervals that it has closed.
+    pub usage: Vec<UsageRecord>,
     /// Answer to keep for retries.
     pub recorded: Option<RecordedAnswer>,
     /// Stored answers of entries up to this index were dropped.
@@ -57,6 +60,7 @@ impl State {
             return ApplyResult {
                 outcome,
                 changes: Vec::new(),
+                usage: Vec::new(),
                 recorded: None,
                 dropped_answers_to: None,
                 repeated: true,
@@ -87,7 +91,8 @@ impl State {
                 dropped_answers_to = Some(oldest);
             }
         }
-        ApplyResult { outcome, changes, recorded, dropped_answers_to, repeated: false }
+        let usage = self.closed_intervals(&changes);
+        ApplyResult { outcome, changes, usage, recorded, dropped_answers_to, repeated: false }
     }
 
     /// Returns the answer that the entry would get now, without changing the state.

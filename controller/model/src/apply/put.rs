@@ -93,6 +93,7 @@ impl Tx {
                     detail: put.spec.rules().new_detail(),
                     overdue: None,
                     owner: owner.map(Box::new),
+                    interval: None,
                 }
             }
         };

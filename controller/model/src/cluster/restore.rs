@@ -44,7 +44,8 @@ impl State {
         core.version = core.version.max(ClusterVersion::NEWEST);
         // The old members are gone. `first_replica_id` excludes them all, including those that joined after the backup.
         core.replicas = Arc::default();
-        let (restored_at, clock) = (from.restored_at, core.clock);
+        let (taken_at, restored_at, clock) =
+            (from.taken_at.max(self.core.clock), from.restored_at, core.clock);
         core.restored = Some(Arc::new(RestoreState { opened_at: None, hosts: BTreeMap::new(), ..from }));
         let raise = |object: &Arc<Object>| {
             let mut object = (**object).clone();
@@ -60,6 +61,7 @@ impl State {
         if self.core.version < ClusterVersion::WITH_DEFAULT_SKUS {
             state.record_legacy_default_skus();
         }
+        state.resume_metering(taken_at);
         state
     }
 

@@ -36,6 +36,9 @@ impl Tx {
         if command.version == ClusterVersion::WITH_OWNER_UIDS {
             self.record_network_parts();
         }
+        if command.version == ClusterVersion::WITH_METERING {
+            self.begin_metering();
+        }
         Ok(Answer::Done)
     }
 

@@ -9,7 +9,7 @@ use thin_vec::ThinVec;
 use super::Mobility as _;
 use super::explain::explain_instance;
 use crate::core::explanation::{Explanation, FleetCauses};
-use crate::core::object::{DesiredPower, Detail, HostAssignment, InstanceDetail, Object};
+use crate::core::object::{DesiredPower, Detail, HostAssignment, InstanceDetail, Meters, Object};
 use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::secret::check_stored;
 use crate::core::spec::{
@@ -131,6 +131,26 @@ impl SpecRules for InstanceSpec {
         sums.powered_on = u64::from(instance.power.on && !object.is_deleting());
     }
 
+    fn meters(&self, state: &State, object: &Object) -> Option<Meters> {
+        let Detail::Instance(instance) = &object.detail else { return None };
+        let hardware = object.placement().and(instance.hardware.as_ref())?;
+        let running = Some(instance.power_state == PowerState::On);
+        // The spec names the new SKU as soon as a resize is accepted, but the guest may wait long for its new size.
+        let is_resizing = object.is_being_resized()
+            || instance.awaited.as_ref().is_some_and(|awaited| awaited.size.is_some());
+        if let Some(earlier) = object.meters().filter(|_| is_resizing) {
+            return Some(Meters { running, gpus: hardware.gpus.clone(), ..earlier.clone() });
+        }
+        Some(Meters {
+            sku: state.resolve(&self.sku_ref, Kind::InstanceSku, &object.urn).ok(),
+            vcpus: Some(hardware.vcpus),
+            memory_mib: u32::try_from(hardware.memory_mib).ok(),
+            gpus: hardware.gpus.clone(),
+            running,
+            ..Meters::default()
+        })
+    }
+
     fn own_status(&self, object: &Object, fields: &mut StatusFields) {
         let Detail::Instance(instance) = &object.detail else { return };
         fields.set("powerState", instance.power_state);
@@ -161,7 +181,7 @@ impl SpecRules for InstanceSpec {
 }
 
 impl SpecRules for InstanceSkuSpec {
-    without!(secrets, zone, admit, usage, status, explain, dependents);
+    without!(secrets, zone, admit, usage, meters, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/vCPU", self.vcpu.into(), 1, 60);

@@ -8,6 +8,7 @@ mod image;
 mod inference;
 pub(crate) mod instance;
 mod layout;
+mod metering;
 mod migration;
 mod network_services;
 mod service;
@@ -20,6 +21,7 @@ mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use rempart_api::fleet::HostReport;
 use rempart_api::network::Cidr;
@@ -42,6 +44,7 @@ pub use instance::{
     PendingChange, PendingDataVolume, PendingSize, RescueMode, RescueSystem,
 };
 pub use layout::{Layout, ReadError};
+pub use metering::{MeteredPeriod, Meters, OpenInterval};
 pub use migration::{
     AbortRequest, AwaitedChanges, DrainDetail, GuestImpact, IncomingPlacement, MigrationDetail,
     MigrationMember, MigrationTraits, Preflight,
@@ -99,6 +102,8 @@ pub struct Object {
     pub overdue: Option<Box<Overdue>>,
     /// The resource that it was created for, from cluster version 4 on. From version 5 on, it follows the annotation.
     pub owner: Option<Box<Owner>>,
+    /// The open usage interval of a billable resource, from cluster version 6 on. The transaction sets it at every write.
+    pub interval: Option<Arc<OpenInterval>>,
 }
 
 /// The resource that another one was created for.
@@ -122,7 +127,7 @@ pub struct Owner {
 pub struct SparseMap(Option<Box<StringMap>>);
 
 impl SparseMap {
-    fn are_none(&self) -> bool {
+    pub(crate) fn are_none(&self) -> bool {
         self.0.is_none()
     }
 }

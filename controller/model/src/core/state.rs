@@ -26,7 +26,7 @@ use super::answer::{Outcome, RecordedAnswer};
 use super::capacity::{Allocation, AntiAffinityGroup, CapacityKey, frees_capacity};
 use super::command::ReplicaIntent;
 use super::command::network::FleetNetworkState;
-use super::object::{Detail, HostCredential, Object, SnapshotVolume};
+use super::object::{Detail, HostCredential, MeteredPeriod, Object, SnapshotVolume};
 use super::planted::planted;
 use super::spec::{Link, LinkStrength};
 use super::version::ClusterVersion;
@@ -91,6 +91,9 @@ pub struct CoreState {
     /// The network policy, and the addresses of controllers. Recorded from cluster version 5 on.
     #[serde(skip_serializing_if = "FleetNetworkState::is_empty", default)]
     pub network: Arc<FleetNetworkState>,
+    /// The periods that usage records cover; `None` before cluster version 6.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub metered: Option<Arc<MeteredPeriod>>,
 }
 
 /// The requested membership of each controller.

@@ -2,6 +2,7 @@
 //!
 //! Each feature adds its commands as methods of [`Tx`] in its own folder.
 
+pub(crate) mod metering;
 mod owners;
 mod progress;
 
@@ -133,6 +134,9 @@ impl Tx {
         {
             work.note_request(request_id);
         }
+        // Only the result of the whole command counts, so the comparison is with the version from before its first write.
+        let earlier = self.written.get(&object.urn).map_or(&old, |versions| &versions.before);
+        self.state.update_interval(&mut object, earlier.as_deref(), self.now);
         let object = Arc::new(object);
         if !self.dry_run {
             self.state.insert(object.clone());
@@ -270,6 +274,7 @@ impl Tx {
             status,
             overdue: None,
             owner: None,
+            interval: None,
         }
     }
 

@@ -237,6 +237,8 @@ impl ClusterVersion {
     pub const WITH_PROVIDER_NETWORKS: ClusterVersion = ClusterVersion(6);
     /// The first version in which an upload can stream into a volume on its host.
     pub const WITH_VOLUME_UPLOADS: ClusterVersion = ClusterVersion(6);
+    /// The first version that meters resources, and whose control plane backups contain usage records.
+    pub const WITH_METERING: ClusterVersion = ClusterVersion(6);
 
     /// Returns the next version.
     #[must_use]

@@ -17,7 +17,7 @@ const MAX_KEYS: usize = 8;
 const KEY_CHARACTERS: usize = 43;
 
 impl SpecRules for ServiceAccountSpec {
-    without!(secrets, zone, admit, usage, status, explain, dependents);
+    without!(secrets, zone, admit, usage, meters, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if self.keys.len() > MAX_KEYS {
@@ -57,7 +57,7 @@ impl SpecRules for ServiceAccountSpec {
 }
 
 impl SpecRules for TokenRevocationSpec {
-    without!(secrets, zone, admit, usage, status, explain, dependents);
+    without!(secrets, zone, admit, usage, meters, status, explain, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_text(faults, "/spec/subject", &self.subject, max_subject_length(state));

@@ -24,7 +24,7 @@ const MAX_PASSKEYS: usize = 10;
 const MAX_RESETS_KEPT: usize = 10;
 
 impl SpecRules for UserSpec {
-    without!(secrets, zone, admit, usage, explain, dependents);
+    without!(secrets, zone, admit, usage, meters, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if let Some(name) = &self.display_name {

@@ -40,7 +40,7 @@ fn source_fields(spec: &ModelSpec) -> [(&'static str, &Option<String>); 4] {
 }
 
 impl SpecRules for ModelSpec {
-    without!(zone, usage, status, dependents);
+    without!(zone, usage, meters, status, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         for (pointer, text) in source_fields(self) {

@@ -10,7 +10,7 @@ use rempart_api::{Kind, Reference, Urn};
 
 use crate::core::cidr_block::{number_of, parse_address};
 use crate::core::explanation::Explanation;
-use crate::core::object::{Detail, Mac, Object};
+use crate::core::object::{Detail, Mac, Meters, Object};
 use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, check_range, without};
 use crate::core::state::State;
@@ -28,7 +28,7 @@ pub(crate) fn requested_addresses(spec: &NicSpec) -> Vec<IpAddr> {
 }
 
 impl SpecRules for NicSpec {
-    without!(secrets, zone, explain, dependents);
+    without!(secrets, zone, explain, dependents, meters);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let addresses = self.addresses.as_deref().unwrap_or_default();
@@ -111,6 +111,11 @@ impl SpecRules for PublicIpSpec {
         Ok(put.activate(tx, object))
     }
 
+    fn meters(&self, _state: &State, object: &Object) -> Option<Meters> {
+        let Detail::PublicIp(public) = &object.detail else { return None };
+        Some(Meters { ipv6: Some(public.address.is_ipv6()), ..Meters::default() })
+    }
+
     fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
         let Some(holder) = state.referrers(&object.urn).next() else { return };
         let instance = state.referrers(&holder.urn).find(|user| user.urn.kind() == Kind::Instance);
@@ -145,7 +150,7 @@ impl SpecRules for PublicIpSpec {
 const ROUTER_MAC: u64 = 0x0200_5e00_0001;
 
 impl SpecRules for NetworkSkuSpec {
-    without!(secrets, zone, admit, usage, status, explain, dependents);
+    without!(secrets, zone, admit, usage, meters, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/bandwidth", self.bandwidth.into(), 1, 800_000);

@@ -12,7 +12,7 @@ use rempart_api::{Kind, Phase, Urn};
 
 use crate::core::explanation::{Explanation, FleetCauses, explain_deletion};
 use crate::core::message::Message;
-use crate::core::object::{Detail, ImageDetail, Object};
+use crate::core::object::{Detail, ImageDetail, Meters, Object};
 use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::{Admission, Admitted, IMMUTABLE, Link, SpecRules, StatusFields, without};
 use crate::core::state::State;
@@ -72,6 +72,11 @@ impl SpecRules for ImageSpec {
             let bytes = image.content.as_ref().map_or(1, |content| content.size_bytes);
             sums.add(Countable::StorageGb, bytes.div_ceil(1 << 30));
         }
+    }
+
+    fn meters(&self, _state: &State, object: &Object) -> Option<Meters> {
+        let Detail::Image(image) = &object.detail else { return None };
+        image.content.as_ref().map(|content| Meters::of_storage(content.size_bytes))
     }
 
     fn own_status(&self, object: &Object, fields: &mut StatusFields) {

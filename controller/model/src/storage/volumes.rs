@@ -17,7 +17,7 @@ use rempart_api::tenancy::Countable;
 use rempart_api::{Kind, Reference, Urn};
 
 use crate::core::explanation::{Explanation, FleetCauses};
-use crate::core::object::{Detail, HardwareDisk, Object};
+use crate::core::object::{Detail, HardwareDisk, Meters, Object};
 use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, check_range, without};
 use crate::core::state::State;
@@ -70,6 +70,15 @@ impl SpecRules for BlockStorageSpec {
         sums.add(Countable::StorageGb, u64::from(self.size_gb) + u64::from(volume.snapshots_gb));
     }
 
+    fn meters(&self, state: &State, object: &Object) -> Option<Meters> {
+        let Detail::Volume(volume) = &object.detail else { return None };
+        let size_gb = volume.realised_size_gb.unwrap_or(self.size_gb);
+        (object.placement().is_some() && !volume.gone).then(|| Meters {
+            sku: state.resolve(&self.sku_ref, Kind::StorageSku, &object.urn).ok(),
+            ..Meters::of_storage(u64::from(size_gb) << 30)
+        })
+    }
+
     fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
         let instance = state.referrers(&object.urn).find(|user| user.urn.kind() == Kind::Instance);
         fields.set_some("attachedTo", instance.map(|instance| Reference::to_urn(&instance.urn)));
@@ -101,7 +110,7 @@ impl SpecRules for BlockStorageSpec {
 }
 
 impl SpecRules for StorageSkuSpec {
-    without!(secrets, zone, admit, usage, status, explain, dependents);
+    without!(secrets, zone, admit, usage, meters, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/iops", self.iops.into(), 1, 45_000);

@@ -16,6 +16,7 @@ mod gpus;
 mod history;
 mod images;
 mod inference;
+mod metering;
 mod migrations;
 mod nat_gateways;
 mod provider_networks;

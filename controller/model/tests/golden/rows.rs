@@ -107,6 +107,7 @@ fn golden_cores_round_trip() {
         restored: None,
         default_skus: Arc::default(),
         network: Arc::default(),
+        metered: None,
     };
     let redeemed = Arc::new([(uuid(6), time(600))].into());
     let used = CoreState { redeemed, ..core.clone() };
@@ -120,6 +121,7 @@ fn golden_cores_round_trip() {
     let default_skus = Arc::new([Urn::in_tenant(Kind::StorageSku, "public", "le500")].into());
     let defaults = CoreState { version: ClusterVersion(4), default_skus, ..core.clone() };
     let label = |core: &CoreState| match core {
+        CoreState { metered: Some(_), .. } => "metered".to_owned(),
         CoreState { network, .. } if network.policy.is_some() => "network".to_owned(),
         CoreState { default_skus, .. } if !default_skus.is_empty() => "default-skus".to_owned(),
         CoreState { restored: Some(restored), .. } if restored.opened_at.is_some() => "opened".to_owned(),
@@ -144,6 +146,7 @@ fn golden_cores_round_trip() {
             opened,
             defaults,
             crate::fleet_network::core_row(),
+            crate::metering::core(),
         ],
         label,
         &labels,
@@ -282,6 +285,7 @@ fn objects() -> Vec<Object> {
                 detail,
                 overdue: None,
                 owner: None,
+                interval: None,
             }
         })
         .collect();
@@ -472,6 +476,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::tpms::rows(&objects));
     objects.extend(crate::provider_networks::rows(&objects));
     objects.extend(crate::uploads::rows(&objects));
+    objects.push(crate::metering::row(&objects));
     objects
 }
 

@@ -13,6 +13,7 @@ use rempart_model::{
 use uuid::Uuid;
 
 use crate::changes::AppliedEntry;
+use crate::metering::UsageTotals;
 use crate::{failover, hosts};
 
 /// Views are compared only once in this many entries, because rendering all of them is expensive.
@@ -80,6 +81,7 @@ pub(crate) struct Log {
     entries: Vec<Entry>,
     outcomes: Vec<String>,
     projection: Projection,
+    usage: UsageTotals,
     desired: BTreeMap<Uuid, DesiredObject>,
     snapshot: Option<Snapshot>,
     accepted: BTreeMap<&'static str, usize>,
@@ -108,6 +110,7 @@ impl Log {
         let objects = state.objects().map(|object| (object.urn.clone(), object.clone())).collect();
         let answers = state.answers().map(|(id, index, recorded)| (index, (id, recorded.clone()))).collect();
         self.projection = Projection { objects, answers };
+        self.usage = UsageTotals::of(&state);
         (self.base, self.state) = (state.clone(), state);
         self.check_desired_changes();
     }
@@ -178,6 +181,7 @@ impl Log {
             hosts::check_placements(&state_before, &self.state, &applied.changes, is_evacuation);
         }
         hosts::check_features(&self.state);
+        self.usage.check(&state_before, &self.state, &applied.usage);
         self.projection.take(index, envelope.request_id, &applied);
         assert!(
             self.state.objects().eq(self.projection.objects.values()),

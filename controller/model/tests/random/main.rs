@@ -12,6 +12,7 @@ mod host;
 mod hosts;
 mod liveness;
 mod log;
+mod metering;
 mod migration;
 mod operation;
 #[cfg(feature = "planted")]

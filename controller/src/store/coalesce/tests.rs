@@ -31,7 +31,7 @@ impl Tables {
             Write::DropAnswersUpTo { log_index } => self.answers.retain(|_, (index, _)| *index > *log_index),
             Write::Audit(row) => self.audit.push(row.log_index),
             Write::Replace(full_state) => self.replace(full_state),
-            Write::AuditGap { .. } => {}
+            Write::AuditGap { .. } | Write::Usage(_) => {}
         }
     }
 

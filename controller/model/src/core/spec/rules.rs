@@ -9,7 +9,7 @@ use rempart_api::{Phase, Reference, Urn};
 
 use super::{Link, Spec, StatusFields};
 use crate::core::explanation::{Explanation, FleetCauses, explain_deletion};
-use crate::core::object::{Detail, Object};
+use crate::core::object::{Detail, Meters, Object};
 use crate::core::ownership::Part;
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::state::State;
@@ -38,6 +38,10 @@ pub(crate) trait SpecRules: FieldRules {
     /// Adds the amounts that `object` counts for in quotas, besides those that its row declares. They must not change unless
     /// `object` is written, because they are subtracted again later.
     fn usage(&self, state: &State, object: &Object, sums: &mut UsageSums);
+
+    /// Returns the quantities that the tenant can be charged for; `None` while there are none. It is called when `object` is written,
+    /// unless that is being deleted. [`Object::meters`] still returns the earlier quantities then.
+    fn meters(&self, state: &State, object: &Object) -> Option<Meters>;
 
     /// Adds the kind's status fields. This runs for every read.
     fn status(&self, state: &State, object: &Object, fields: &mut StatusFields);
@@ -138,6 +142,13 @@ macro_rules! without {
     };
     (@usage) => {
         fn usage(&self, _: &$crate::core::state::State, _: &$crate::core::object::Object, _: &mut $crate::core::state::usage::UsageSums) {}
+    };
+    (@meters) => {
+        fn meters(
+            &self, _: &$crate::core::state::State, _: &$crate::core::object::Object,
+        ) -> Option<$crate::core::object::Meters> {
+            None
+        }
     };
     (@status) => {
         fn status(&self, _: &$crate::core::state::State, _: &$crate::core::object::Object, _: &mut $crate::core::spec::StatusFields) {}

@@ -16,7 +16,7 @@ use crate::fleet::failover::bmc;
 use crate::fleet::migration::drain_events;
 
 impl SpecRules for HostSpec {
-    without!(usage, explain, dependents);
+    without!(usage, meters, explain, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_zone(state, faults, "/spec/zone", &self.zone);

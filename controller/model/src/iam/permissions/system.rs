@@ -88,6 +88,7 @@ fn system_role(name: &str, spec: RoleSpec) -> SystemRole {
         detail: Detail::None,
         overdue: None,
         owner: None,
+        interval: None,
     };
     SystemRole { object: Arc::new(object), permissions }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rempart_api::inference::{ApiKey, ModelEndpointSpec};
 
-use crate::core::object::{Detail, Object};
+use crate::core::object::{Detail, Meters, Object};
 use crate::core::ownership::Part;
 use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::{
@@ -44,6 +44,10 @@ impl SpecRules for ModelEndpointSpec {
 
     fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
         self.private_key.iter_mut().map(|key| ("privateKey", &mut key.0)).collect()
+    }
+
+    fn meters(&self, _state: &State, _object: &Object) -> Option<Meters> {
+        Some(Meters::default())
     }
 
     fn parts(&self, state: &State, owner: &Object) -> Option<Vec<Part>> {

@@ -11,7 +11,7 @@ use rempart_api::{ErrorCode, Kind, Urn};
 use super::backends::{all_backends, backends};
 use super::members::MAX_TOTAL_MEMBERS;
 use crate::core::explanation::Explanation;
-use crate::core::object::{Detail, Object};
+use crate::core::object::{Detail, Meters, Object};
 use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{
     Admission, Admitted, Link, LinkStrength, Spec, SpecRules, StatusFields, check_count, without,
@@ -83,6 +83,10 @@ impl SpecRules for LoadBalancerSpec {
         tx.check_not_bridged(&object)?;
         tx.admit_balancer(&mut object)?;
         Ok(put.activate(tx, object))
+    }
+
+    fn meters(&self, _state: &State, _object: &Object) -> Option<Meters> {
+        Some(Meters::default())
     }
 
     fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {

@@ -28,7 +28,7 @@ const CONTAINS_KEY: Message = message!(
 );
 
 impl SpecRules for CertificateSpec {
-    without!(zone, usage);
+    without!(zone, usage, meters);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_upload(faults, self.certificate.as_deref(), self.private_key.as_ref());

@@ -7,7 +7,7 @@ use rempart_api::nat_gateway::NatGatewaySpec;
 use rempart_api::{Kind, Reference, Urn};
 
 use crate::core::explanation::Explanation;
-use crate::core::object::Object;
+use crate::core::object::{Meters, Object};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, check_zone, without};
 use crate::core::state::State;
@@ -28,6 +28,10 @@ impl SpecRules for NatGatewaySpec {
         tx.check_not_bridged(&object)?;
         check_nic(&tx.state, &object)?;
         Ok(put.activate(tx, object))
+    }
+
+    fn meters(&self, _state: &State, _object: &Object) -> Option<Meters> {
+        Some(Meters::default())
     }
 
     fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {

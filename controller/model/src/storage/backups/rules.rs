@@ -7,7 +7,7 @@ use rempart_api::{Kind, Reference, Urn};
 
 use super::{Outlook, explain};
 use crate::core::explanation::{Explanation, FleetCauses};
-use crate::core::object::{Detail, Object};
+use crate::core::object::{Detail, Meters, Object};
 use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{
     Admission, Admitted, Link, LinkStrength, Spec, SpecRules, StatusFields, check_count, check_range,
@@ -18,7 +18,7 @@ use crate::core::state::usage::UsageSums;
 use crate::core::tx::{ObjectChange, Tx};
 
 impl SpecRules for BackupTargetSpec {
-    without!(redacted, zone, usage, status, dependents);
+    without!(redacted, zone, usage, meters, status, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_text(faults, "/spec/place", &self.place, 255);
@@ -104,7 +104,7 @@ fn has_valid_bucket(location: &str) -> bool {
 
 /// The address that the endpoint resolves to is checked by hosts, at each connection.
 impl SpecRules for BackupBucketSpec {
-    without!(zone, usage, status, dependents);
+    without!(zone, usage, meters, status, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         if !self.place.starts_with("s3://") {
@@ -190,6 +190,13 @@ impl SpecRules for BackupSpec {
         sums.add(Countable::StorageGb, size_gb);
     }
 
+    fn meters(&self, _state: &State, object: &Object) -> Option<Meters> {
+        let Detail::Backup(backup) = &object.detail else { return None };
+        // The provider of a tenant's own bucket charges for it.
+        let bytes = backup.stored_bytes.filter(|_| backup.bucket.is_none() && !backup.removed)?;
+        Some(Meters { backup_target: Some(backup.target.clone()), ..Meters::of_storage(bytes) })
+    }
+
     fn own_status(&self, object: &Object, fields: &mut StatusFields) {
         let Detail::Backup(backup) = &object.detail else { return };
         fields.set_some("takenAt", backup.taken_at);
@@ -254,7 +261,7 @@ fn check_calendar(spec: &ScheduleSpec, faults: &mut Vec<FieldError>) {
 }
 
 impl SpecRules for ScheduleSpec {
-    without!(secrets, zone, usage);
+    without!(secrets, zone, usage, meters);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_one_destination(faults, self.target.as_ref(), self.bucket_ref.as_ref());

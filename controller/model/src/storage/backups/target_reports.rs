@@ -121,6 +121,7 @@ impl Tx {
             detail: Detail::Backup(Box::new(detail)),
             overdue: None,
             owner: None,
+            interval: None,
         });
         self.state.check_quotas(&sums)
     }

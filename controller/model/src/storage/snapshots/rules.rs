@@ -4,7 +4,7 @@ use rempart_api::Reference;
 use rempart_api::snapshot::SnapshotSpec;
 
 use crate::core::explanation::{Explanation, FleetCauses};
-use crate::core::object::{Detail, Object};
+use crate::core::object::{Detail, Meters, Object, SnapshotState};
 use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, without};
 use crate::core::state::State;
@@ -39,6 +39,14 @@ impl SpecRules for SnapshotSpec {
         }
         // The operation in flight ends this transition, regardless of later PUTs.
         Ok(if object.is_copy_in_flight() { tx.write(object) } else { put.activate(tx, object) })
+    }
+
+    fn meters(&self, _state: &State, object: &Object) -> Option<Meters> {
+        let Detail::Snapshot(snapshot) = &object.detail else { return None };
+        // Hosts do not report how far a snapshot has diverged from its volumes, so it counts with the space reserved for it.
+        let kept = snapshot.volumes.iter().filter(|volume| volume.state != SnapshotState::Gone);
+        let size_gb: u64 = kept.map(|volume| u64::from(volume.size_gb)).sum();
+        (snapshot.is_taken() && size_gb > 0).then(|| Meters::of_storage(size_gb << 30))
     }
 
     fn own_status(&self, object: &Object, fields: &mut StatusFields) {

@@ -1,0 +1,66 @@
+//! The stored types of metering: what a resource holds, and since when.
+
+use std::sync::Arc;
+
+use rempart_api::gpu::InstanceGpus;
+use rempart_api::{Timestamp, Urn};
+use serde::{Deserialize, Serialize};
+
+use super::Object;
+
+/// The billable quantities of a resource. They are copies, because a SKU can change. All are absent if only its existence counts.
+#[serde_with::skip_serializing_none]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Meters {
+    /// The SKU of an instance or volume.
+    pub sku: Option<Urn>,
+    /// The virtual CPUs of an instance.
+    #[serde(rename = "vCPU")]
+    pub vcpus: Option<u32>,
+    /// The memory of an instance, in MiB.
+    #[serde(rename = "memoryMiB")]
+    pub memory_mib: Option<u32>,
+    /// The GPUs of an instance.
+    pub gpus: Option<Box<InstanceGpus>>,
+    /// Whether the host of an instance last reported its guest as running.
+    pub running: Option<bool>,
+    /// The size of a volume, snapshot, backup or image.
+    pub storage_bytes: Option<u64>,
+    /// The name of the backup target that stores a backup.
+    pub backup_target: Option<Arc<str>>,
+    /// Whether a public IP is an IPv6 address.
+    pub ipv6: Option<bool>,
+}
+
+impl Meters {
+    pub(crate) fn of_storage(bytes: u64) -> Meters {
+        Meters { storage_bytes: Some(bytes), ..Meters::default() }
+    }
+}
+
+/// The period that has passed since a resource's meters or labels last changed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpenInterval {
+    /// The start of the period.
+    pub since: Timestamp,
+    /// The quantities during the period.
+    pub meters: Meters,
+}
+
+/// The periods that a cluster's usage records cover.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MeteredPeriod {
+    /// The time at which metering began.
+    pub since: Timestamp,
+    /// The periods from a backup to its restore. Their changes are lost, so resources count as the backup had them.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub unobserved: Vec<(Timestamp, Timestamp)>,
+}
+
+impl Object {
+    /// Returns the resource's present quantities; `None` while it is not billable.
+    pub fn meters(&self) -> Option<&Meters> {
+        self.interval.as_ref().map(|interval| &interval.meters)
+    }
+}

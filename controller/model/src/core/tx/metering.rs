@@ -1,0 +1,121 @@
+//! Opens and closes the usage intervals of resources.
+//!
+//! Every write compares the resource's meters with those of its open interval. No feature emits events, so none can be missed.
+//!
+//! Invariants: the intervals of a resource never overlap, and they cover the whole time in which it was billable; a resource that is
+//! being deleted has no open interval.
+
+use std::sync::Arc;
+
+use rempart_api::{Kind, Timestamp, Urn};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{ObjectChange, Tx};
+use crate::core::object::{MeteredPeriod, Meters, Object, OpenInterval, SparseMap};
+use crate::core::planted::planted;
+use crate::core::state::State;
+
+/// A closed interval in which a resource's meters and labels did not change. It is stored for ever, so its format is frozen.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct UsageRecord {
+    /// The uid of the tenant, whose name may later belong to another one.
+    pub tenant_uid: Uuid,
+    /// The uid of the resource.
+    pub uid: Uuid,
+    /// The name of the resource.
+    pub urn: Urn,
+    /// The composite resource that it is a part of.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub part_of: Option<Urn>,
+    /// The start, which is included.
+    pub from: Timestamp,
+    /// The end, which is excluded. It is later than the start.
+    pub to: Timestamp,
+    /// The quantities.
+    pub meters: Meters,
+    /// The resource's labels.
+    #[serde(skip_serializing_if = "SparseMap::are_none", default)]
+    pub labels: SparseMap,
+}
+
+impl State {
+    /// Returns the meters that `object` must have in this state.
+    pub(crate) fn measure(&self, object: &Object) -> Option<Meters> {
+        let is_metered = self.core.metered.is_some() && !object.is_deleting();
+        is_metered.then(|| object.spec.rules().meters(self, object))?
+    }
+
+    /// Gives `object` the open interval of its `earlier` version, or a new one if its meters or labels differ from that version's.
+    pub(crate) fn update_interval(&self, object: &mut Object, earlier: Option<&Object>, now: Timestamp) {
+        let earlier = earlier.filter(|earlier| earlier.uid == object.uid);
+        object.interval = earlier.and_then(|earlier| earlier.interval.clone());
+        let meters = self.measure(object);
+        if meters.as_ref() != object.meters()
+            || earlier.is_some_and(|earlier| earlier.labels != object.labels)
+        {
+            let since = if planted("interval-starts-at-creation") { object.created_at } else { now };
+            object.interval = meters.map(|meters| Arc::new(OpenInterval { since, meters }));
+        }
+    }
+
+    /// Returns the intervals that the entry just applied has closed. `changes` are its changes, in the order of their names.
+    pub(crate) fn closed_intervals(&self, changes: &[ObjectChange]) -> Vec<UsageRecord> {
+        let tenant_uid = |name: &str| {
+            // The entry may have removed the tenant together with its last resource.
+            let urn = Urn::global(Kind::Tenant, name);
+            let changed = changes.binary_search_by(|change| change.urn.cmp(&urn)).ok();
+            let tenant = changed.and_then(|position| changes[position].before.as_ref());
+            tenant.or_else(|| self.get(&urn)).map_or(Uuid::nil(), |tenant| tenant.uid)
+        };
+        let close = |change: &ObjectChange| {
+            let before = change.before.as_deref()?;
+            let interval = before.interval.as_ref()?;
+            let after = change.after.as_deref().filter(|after| after.uid == before.uid);
+            let is_open = after.is_some_and(|after| after.interval == before.interval);
+            (!is_open && interval.since < self.core.clock).then(|| UsageRecord {
+                tenant_uid: tenant_uid(before.urn.tenant()),
+                uid: before.uid,
+                urn: before.urn.clone(),
+                part_of: before.manager().cloned(),
+                from: interval.since,
+                to: self.core.clock,
+                meters: interval.meters.clone(),
+                labels: before.labels.clone(),
+            })
+        };
+        changes.iter().filter_map(close).collect()
+    }
+
+    /// Meters a restored state, whose backup was taken at `taken_at`. A backup without usage records is metered from now on.
+    pub(crate) fn resume_metering(&mut self, taken_at: Timestamp) {
+        let now = self.core.clock;
+        if let Some(period) = &mut self.core.metered {
+            return Arc::make_mut(period).unobserved.push((taken_at.min(now), now));
+        }
+        for mut object in self.begin_metering(now) {
+            self.update_interval(&mut object, None, now);
+            self.insert(Arc::new(object));
+        }
+    }
+
+    /// Turns metering on, and returns the billable resources, which still lack their intervals.
+    fn begin_metering(&mut self, now: Timestamp) -> Vec<Object> {
+        self.core.metered = Some(Arc::new(MeteredPeriod { since: now, unobserved: Vec::new() }));
+        let billable = self.objects().filter(|object| self.measure(object).is_some());
+        billable.map(|object| (**object).clone()).collect()
+    }
+}
+
+impl Tx {
+    /// Turns metering on, and opens an interval for each billable resource.
+    pub(crate) fn begin_metering(&mut self) {
+        for object in self.state.begin_metering(self.now) {
+            self.write(object);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,88 @@
+//! Stores and reads usage records.
+//!
+//! They share the gaps of the audit trail (`history.rs`): a range leaves the list of gaps only after its records have been added. Unlike
+//! audit rows, they are never trimmed.
+
+use sqlx::PgConnection;
+use tokio::time::timeout;
+use uuid::Uuid;
+
+use super::commit::column;
+use super::rows::{UsageKey, UsageRow};
+use super::{COMMIT_TIMEOUT, OpenDatabase, Store, StoreError};
+
+/// The columns of the table, in their order.
+type Columns = (i64, i32, Uuid, Uuid, i64, i64, String);
+
+fn row_of((log_index, ordinal, tenant_uid, uid, from_ms, to_ms, body): Columns) -> UsageRow {
+    UsageRow { key: UsageKey { log_index, ordinal }, tenant_uid, uid, from_ms, to_ms, body }
+}
+
+/// Inserts records, except those that an interrupted backfill has already stored.
+pub(super) async fn insert(connection: &mut PgConnection, rows: &[&UsageRow]) -> Result<(), sqlx::Error> {
+    if rows.is_empty() {
+        return Ok(());
+    }
+    sqlx::query(
+        "INSERT INTO usage_record (log_index, ordinal, tenant_uid, uid, from_ms, to_ms, body) \
+         SELECT log_index, ordinal, tenant_uid, uid, from_ms, to_ms, body::json \
+         FROM unnest($1::bigint[], $2::int[], $3::uuid[], $4::uuid[], $5::bigint[], $6::bigint[], $7::text[]) \
+              AS new (log_index, ordinal, tenant_uid, uid, from_ms, to_ms, body) \
+         ON CONFLICT DO NOTHING",
+    )
+    .bind(column(rows, |row| row.key.log_index))
+    .bind(column(rows, |row| row.key.ordinal))
+    .bind(column(rows, |row| row.tenant_uid))
+    .bind(column(rows, |row| row.uid))
+    .bind(column(rows, |row| row.from_ms))
+    .bind(column(rows, |row| row.to_ms))
+    .bind(column(rows, |row| row.body.as_str()))
+    .execute(connection)
+    .await
+    .map(drop)
+}
+
+impl Store {
+    /// Returns at most `limit` usage records in log order, from the key `first` up to those of the entry `last`. The caller must know
+    /// that the range has no gap.
+    ///
+    /// # Errors
+    /// If Postgres cannot be read.
+    pub async fn usage(&self, first: UsageKey, last: u64, limit: u32) -> Result<Vec<UsageRow>, StoreError> {
+        let OpenDatabase { session, readers, .. } = self.opened()?;
+        let rows: Vec<Columns> = sqlx::query_as(
+            "SELECT log_index, ordinal, tenant_uid, uid, from_ms, to_ms, body::text FROM usage_record \
+             WHERE (log_index, ordinal) >= ($1, $2) AND log_index <= $3 ORDER BY log_index, ordinal LIMIT $4",
+        )
+        .bind(first.log_index)
+        .bind(first.ordinal)
+        .bind(i64::try_from(last).unwrap_or(i64::MAX))
+        .bind(i64::from(limit))
+        .fetch_all(readers)
+        .await
+        .map_err(session.endpoint().failed("read usage records"))?;
+        Ok(rows.into_iter().map(row_of).collect())
+    }
+
+    /// Stores usage records from another replica or from a backup. Repeating the call has no effect.
+    ///
+    /// # Errors
+    /// If the statement fails. Nothing is changed then.
+    pub async fn add_usage(&self, rows: &[UsageRow]) -> Result<(), StoreError> {
+        let session = &self.opened()?.session;
+        let (endpoint, action) = (session.endpoint(), "add usage records");
+        let adding = async {
+            let mut lease = session.lease().await?;
+            insert(lease.connection(), &Vec::from_iter(rows)).await.map_err(endpoint.failed(action))?;
+            lease.release();
+            Ok(())
+        };
+        // This holds the only write connection, so an unresponsive database must not block it indefinitely.
+        timeout(COMMIT_TIMEOUT, adding)
+            .await
+            .unwrap_or_else(|_| Err(endpoint.too_slow(action, COMMIT_TIMEOUT)))
+    }
+}
+
+#[cfg(test)]
+mod tests;

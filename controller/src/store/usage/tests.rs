@@ -1,0 +1,26 @@
+//! Tests of the table of usage records.
+
+use super::super::rows::Write;
+use super::super::testing::{audit, batch, fresh_store, full_state, usage};
+use super::*;
+
+#[tokio::test]
+async fn records_outlast_snapshots_and_the_audit_trail() {
+    let store = fresh_store().await;
+    let rows = [usage(0, 0), usage(0, 1)];
+    let writes = rows.iter().cloned().map(Write::Usage).chain([Write::Audit(audit(0, 0))]);
+    store.commit(&batch(0, writes.collect())).await.unwrap();
+    store.commit(&batch(1, vec![Write::Replace(full_state(Vec::new()))])).await.unwrap();
+    assert!(store.trim_audit(i64::MAX).await.unwrap());
+    assert_eq!(store.usage(UsageKey::first_of(0), u64::MAX, 10).await.unwrap(), rows);
+}
+
+#[tokio::test]
+async fn pages_continue_within_an_entry_and_may_be_added_twice() {
+    let store = fresh_store().await;
+    let rows = [usage(1, 0), usage(2, 0), usage(2, 1), usage(2, 2), usage(3, 0), usage(4, 0)];
+    store.add_usage(&rows[..3]).await.unwrap();
+    store.add_usage(&rows).await.unwrap();
+    assert_eq!(store.usage(UsageKey::first_of(2), 3, 2).await.unwrap(), rows[1..3]);
+    assert_eq!(store.usage(rows[2].key.next(), 3, 5).await.unwrap(), rows[3..5]);
+}
