@@ -21,6 +21,7 @@ use crate::{Problem, ProblemType, Provider, ResourceView, Urn};
 mod additions;
 mod aliases;
 mod auth;
+mod billing;
 mod cluster;
 mod codes;
 mod download;

@@ -387,6 +387,15 @@ kinds! {
             Text("IPV6", "/spec/cidr/ipv6"), Text("HOSTS", "/status/readyHosts"), Text("NETWORKS", "/status/networks"), AGE, REASON],
         with: [short_name],
     }
+    PriceList {
+        name: "price-list", collection: "price-lists", noun: "price list",
+        words: ["price-list", "price-lists"],
+        provider: Catalogue, scope: Global, metadata: Global, since: 6, export: No,
+        spec: billing::PriceListSpec, status: Some(Status),
+        quota: None, parts: No, deletion: Last, command: None, menu: None,
+        columns: [NAME, STATE, Text("VALID-FROM", "/spec/validFrom"), Text("CURRENCY", "/spec/currency"), Count("PRICES", "/spec/prices"), AGE],
+        with: [short_name],
+    }
 }
 
 #[cfg(test)]

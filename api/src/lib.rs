@@ -15,6 +15,7 @@ pub mod assistant;
 pub mod audit;
 pub mod authorization;
 pub mod backup;
+pub mod billing;
 pub mod catalogue;
 pub mod cd;
 pub mod certificate;

@@ -249,6 +249,12 @@ The instance boots its own system, unless it was stopped before the rescue or is
     /// Show the tenant's resource usage and quotas
     #[command(after_help = "Example: rempart usage")]
     Usage,
+    /// Show the prices that are in effect
+    #[command(after_help = "Example: rempart prices")]
+    Prices,
+    /// Show and export the cost of a month
+    #[command(subcommand)]
+    Statement(crate::commands::statement::Command),
     /// Show the audit trail
     Audit(audit::Audit),
     /// Open the web console, signed in

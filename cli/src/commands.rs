@@ -45,6 +45,7 @@ pub(crate) mod snapshot;
 pub(crate) mod sovereignty;
 pub(crate) mod ssh;
 pub(crate) mod ssh_key;
+pub(crate) mod statement;
 pub(crate) mod status;
 pub(crate) mod top;
 pub(crate) mod usage;

@@ -221,6 +221,8 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
         Command::Import(import) => {
             import::run(&open()?, import, args.global.overrides().workspace.as_deref()).await
         }
+        Command::Prices => commands::statement::list_prices(&open()?).await,
+        Command::Statement(command) => commands::statement::run(&open()?, command).await,
         Command::Audit(audit) => audit::run(&open()?, audit).await,
         Command::Web(web) => web::run(&open()?, web).await,
         Command::Status => status::run(&open()?).await,

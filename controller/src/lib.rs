@@ -29,6 +29,7 @@ pub mod service;
 #[cfg(test)]
 mod simulation;
 pub mod sole_copies;
+pub mod statements;
 pub mod store;
 pub mod telemetry;
 pub mod volume_backups;

@@ -49,6 +49,7 @@ mod routes;
 mod schemathesis;
 mod seca;
 mod secrets;
+mod statements;
 mod stock_servers;
 mod stored;
 mod tenancy;

@@ -59,23 +59,34 @@ impl Client {
     pub async fn backup(&self, recipients: &[String]) -> Result<(BackupSummary, Download), ClientError> {
         let url = format!("{}{BASE}/backup", self.base_url());
         let body = BackupRequest { recipients: recipients.to_vec() };
-        let request = self.request(Method::POST, &url).timeout(TIMEOUT).json(&body);
-        let sent = timeout(IDLE_TIMEOUT, self.send_checked(self.authenticate(request), &url)).await;
-        let response = sent.map_err(|_| idle_error(&url, IDLE_TIMEOUT))??;
-        if !has_framing(&response) {
-            let why = "the response has no Content-Length and is not chunked, so truncation could not be detected; a proxy \
-                between this client and the controller is modifying it";
-            return Err(ClientError::Cut { url, why: why.to_owned() });
-        }
+        let download = self.start_download(self.request(Method::POST, &url).json(&body), url.clone()).await?;
+        let response = &download.response;
         let summary = response.headers().get(BACKUP_HEADER).and_then(|value| value.to_str().ok());
         match summary.and_then(|text| serde_json::from_str(text).ok()) {
-            Some(summary) => Ok((summary, Download { response, url, silence: IDLE_TIMEOUT })),
+            Some(summary) => Ok((summary, download)),
             None => Err(ClientError::Unexpected {
                 status: response.status().as_u16(),
                 url,
                 body: format!("missing header {BACKUP_HEADER}"),
             }),
         }
+    }
+
+    /// Sends a request whose response is a stream of unknown length.
+    pub(super) async fn start_download(
+        &self,
+        request: reqwest::RequestBuilder,
+        url: String,
+    ) -> Result<Download, ClientError> {
+        let sent =
+            timeout(IDLE_TIMEOUT, self.send_checked(self.authenticate(request.timeout(TIMEOUT)), &url)).await;
+        let response = sent.map_err(|_| idle_error(&url, IDLE_TIMEOUT))??;
+        if !has_framing(&response) {
+            let why = "the response has no Content-Length and is not chunked, so truncation could not be detected; a proxy \
+                between this client and the controller is modifying it";
+            return Err(ClientError::Cut { url, why: why.to_owned() });
+        }
+        Ok(Download { response, url, silence: IDLE_TIMEOUT })
     }
 
     fn replicas_url(&self) -> String {
@@ -95,7 +106,7 @@ fn idle_error(url: &str, silence: Duration) -> ClientError {
     ClientError::Cut { url: url.to_owned(), why: format!("no data received for {} s", silence.as_secs_f32()) }
 }
 
-/// A backup download in progress.
+/// The download of a backup or a statement.
 pub struct Download {
     response: reqwest::Response,
     url: String,
@@ -103,7 +114,7 @@ pub struct Download {
 }
 
 impl Download {
-    /// Returns the next chunk, or `None` once the backup is complete.
+    /// Returns the next chunk, or `None` once the download is complete.
     ///
     /// # Errors
     /// [`ClientError::Cut`]: the connection broke, the server aborted, or nothing arrived for two minutes.

@@ -215,7 +215,7 @@ impl Client {
             .await
     }
 
-    async fn get_with_query<T: DeserializeOwned>(
+    pub(super) async fn get_with_query<T: DeserializeOwned>(
         &self,
         path: &str,
         query: &impl Serialize,

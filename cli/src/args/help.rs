@@ -44,7 +44,20 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ),
     (
         "Account commands",
-        &["login", "logout", "context", "session", "member", "usage", "audit", "export", "import", "web"],
+        &[
+            "login",
+            "logout",
+            "context",
+            "session",
+            "member",
+            "usage",
+            "prices",
+            "statement",
+            "audit",
+            "export",
+            "import",
+            "web",
+        ],
     ),
     (
         "Operator commands",

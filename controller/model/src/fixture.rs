@@ -41,6 +41,8 @@ pub(crate) use workflows::listed;
 pub(crate) struct World {
     pub(crate) state: State,
     pub(crate) clock: i64,
+    /// The milliseconds by which each entry advances the clock.
+    pace_ms: i64,
     /// The acting subject; initially `alice`, who owns tenant `t1`.
     pub(crate) actor: String,
     /// The usage records of all entries so far.
@@ -58,6 +60,7 @@ impl World {
         World {
             state: State::default(),
             clock: START,
+            pace_ms: 1000,
             actor: "alice".into(),
             usage: Vec::new(),
             id_counter: 0,
@@ -128,9 +131,14 @@ impl World {
         world
     }
 
+    /// Gives all further entries the time `unix_ms`.
+    pub(crate) fn stop_clock_at(&mut self, unix_ms: i64) {
+        (self.clock, self.pace_ms) = (unix_ms, 0);
+    }
+
     pub(crate) fn envelope(&mut self, command: Command) -> Envelope {
         self.id_counter += 1;
-        self.clock += 1000;
+        self.clock += self.pace_ms;
         Envelope {
             format: crate::ENVELOPE_FORMAT,
             request_id: Uuid::from_u128(self.id_counter << 64),

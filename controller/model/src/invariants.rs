@@ -125,6 +125,12 @@ impl State {
         let without_sku = |meters: Meters| Meters { sku: None, ..meters };
         let (stored, measured) = (object.meters().cloned(), self.measure(object));
         assert_eq!(stored.map(without_sku), measured.map(without_sku), "{}: meters", object.urn);
+        let is_billable = object.meters().is_some_and(|meters| meters.prices.is_none());
+        assert!(
+            !is_billable || rempart_api::billing::Item::of(object.urn.kind()).is_some(),
+            "{} has no item",
+            object.urn
+        );
         assert!(object.interval.iter().all(|open| open.since <= self.core.clock), "{}", object.urn);
     }
 

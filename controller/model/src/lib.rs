@@ -4,7 +4,7 @@
 //! function of the state and one log entry that returns the caller's result ([`Outcome`]) and a list of changes ([`ObjectChange`]).
 //! Postgres, reconcilers, watches and history all consume those changes.
 //!
-//! The folders are layers, and each uses only those before it: `core`, then the features `iam`, `network`, `storage`, `compute`,
+//! The folders are layers, and each uses only those before it: `core`, then the features `billing`, `iam`, `network`, `storage`, `compute`,
 //! `fleet`, `cluster` and `inference`. The other modules combine the features. ARCHITECTURE.md describes them.
 //!
 //! Deliberately absent: clocks, randomness, I/O, async, floats, hash maps (their order differs between replicas). Time, identifiers
@@ -15,6 +15,7 @@ mod core;
 
 mod apply;
 mod audit;
+mod billing;
 mod cluster;
 mod composite;
 mod compute;
@@ -50,13 +51,14 @@ pub use self::core::command::sessions::{NewSession, SessionCommand};
 pub use self::core::command::users::{UserCommand, UserEvent};
 pub use self::core::command::{
     AdoptCommand, AgreedDigest, BackupCommand, BackupEvent, BatchCommand, BatchOrigin, BatchStep,
-    CaptureCommand, Command, CompareCommand, DeleteCommand, DigestCommand, EnrolCommand, ExpectedVersion,
-    ExpireCommand, ExpiredObject, FailoverCommand, FailoverStep, FillCommand, FoundCommand, HostAction,
-    HostAddressesCommand, HostCommand, HostName, HostSeen, InstanceCommand, InstanceReport, InventoryItem,
-    InventoryKind, MigrationCommand, MigrationEvent, MigrationReport, MovedVolume, ObjectReport,
-    OrphanAction, OrphanCommand, PlaceCommand, PowerAction, PowerCommand, PutCommand, RedeemCommand,
-    ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, ResumeCommand, RevertCommand,
-    SnapshotsReport, TakenSnapshot, TokenUse, UnlockCommand, UpgradeCommand, VolumeReport, WindDownCommand,
+    BillingCommand, CaptureCommand, Command, CompareCommand, DeleteCommand, DigestCommand, EnrolCommand,
+    ExpectedVersion, ExpireCommand, ExpiredObject, FailoverCommand, FailoverStep, FillCommand, FoundCommand,
+    HostAction, HostAddressesCommand, HostCommand, HostName, HostSeen, InstanceCommand, InstanceReport,
+    InventoryItem, InventoryKind, MigrationCommand, MigrationEvent, MigrationReport, MovedVolume,
+    ObjectReport, OrphanAction, OrphanCommand, PlaceCommand, PowerAction, PowerCommand, PutCommand,
+    RedeemCommand, ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, ResumeCommand,
+    RevertCommand, SnapshotsReport, TakenSnapshot, TokenUse, UnlockCommand, UpgradeCommand, VolumeReport,
+    WindDownCommand,
 };
 pub use self::core::conflicts;
 pub use self::core::envelope::{DecodeError, ENVELOPE_FORMAT, Envelope};
@@ -99,6 +101,9 @@ pub use self::core::tx::metering::UsageRecord;
 pub use self::core::version::ClusterVersion;
 pub use self::iam::users::{INVITATION_LIFETIME_MS, SecretKind};
 pub use apply::ApplyResult;
+pub use billing::rating::Rater;
+pub use billing::summary::{Grouping, Summary};
+pub use billing::tariff::Tariff;
 pub use cluster::restore::{ResumeBlockers, is_epoch_of_a_move};
 pub use composite::reconcile;
 pub use compute::desired::{DesiredInstance, DesiredNic};

@@ -6,6 +6,7 @@
 mod assistant;
 mod audit;
 mod backup;
+mod billing;
 mod body;
 mod cluster;
 mod console;
@@ -85,6 +86,8 @@ pub struct HttpSettings {
     pub backups: Backups,
     /// Reads the audit trail.
     pub audit_trail: AuditTrail,
+    /// Computes statements.
+    pub statements: crate::statements::Statements,
     /// Bytes of images on the controllers' disks.
     pub blobs: Blobs,
     /// Receives volume uploads.

@@ -24,6 +24,7 @@ use super::{body, console};
 
 mod actions;
 mod assistant;
+mod billing;
 mod cluster;
 mod download;
 mod dry_run;
@@ -63,6 +64,7 @@ pub(super) fn document() -> Value {
     download::add(&mut paths);
     events::add(&mut paths, &mut schemas);
     operate::add(&mut paths, &mut schemas);
+    billing::add(&mut paths, &mut schemas);
     assistant::add(&mut paths);
     dry_run::add(&mut paths, &mut schemas);
     workflow::add(&mut paths, &mut schemas);

@@ -16,9 +16,9 @@ use rempart_api::{self as api, Provider};
 use super::session::logins;
 use super::users::{ceremonies, confirmation, invitations, members};
 use super::{
-    HttpSettings, assistant, backup, cluster, console, distributions, docs, download, dry_run, events,
-    fleet_network, instance_metrics, manual, openapi, operate, session, sign_in, upload, users, web_console,
-    workflow,
+    HttpSettings, assistant, backup, billing, cluster, console, distributions, docs, download, dry_run,
+    events, fleet_network, instance_metrics, manual, openapi, operate, session, sign_in, upload, users,
+    web_console, workflow,
 };
 use builder::{StaticRoute, at, public};
 
@@ -143,6 +143,12 @@ pub(super) static TABLE: LazyLock<Vec<StaticRoute>> = LazyLock::new(|| {
         at(operate::PLACEMENTS).get(Operators, operate::list_placements),
         at(operate::AUDIT).get(Operators, operate::read_audit),
         at(operate::TENANT_AUDIT).get(Administrators, operate::read_audit),
+        at(api::billing::PRICES).get(Authenticated, billing::list_prices),
+        at(api::billing::TENANT_STATEMENT).get(Administrators, billing::show_statement),
+        at(api::billing::TENANT_LINES).get(Administrators, billing::export_lines),
+        at(api::billing::STATEMENT).get(Operators, billing::show_statement),
+        at(api::billing::LINES).get(Operators, billing::export_lines),
+        at(api::billing::CLOSE).post(Operators, billing::close_month),
         at(backup::BACKUP).post(Operators, backup::take),
     ]
 });

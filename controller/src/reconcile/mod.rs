@@ -3,6 +3,7 @@
 //! Each is a level-triggered task that runs while this replica leads: it wakes on a State change or a timer, reads State, and
 //! proposes the missing changes. So the cause and number of wake-ups, and earlier events, do not matter.
 
+mod billing;
 mod bmc;
 mod compare;
 mod composites;
@@ -107,6 +108,7 @@ pub async fn run(
             () = restored::once_resumed(&replica, service_hosts::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, composites::run(&node, &replica, &*settings.secrets)) => return,
             () = restored::once_resumed(&replica, schedules::run(&node, &replica)) => {}
+            () = restored::once_resumed(&replica, billing::run(&node, &replica)) => {}
             () = replicas::run(&node, &replica, &replicas.check_leaving, &replicas.held_up) => return,
             () = restored::once_resumed(&replica, deadlines::run(&node, &replica, settings.deadline_percent)) => {}
             () = compare::run(&node, &replica, fetch_reports, settings.compare_every) => {}

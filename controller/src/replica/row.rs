@@ -6,8 +6,8 @@ use rempart_api::Kind;
 use rempart_api::session::SessionClient;
 use rempart_api::user::SUBJECT_PREFIX;
 use rempart_model::{
-    ApplyResult, BatchOrigin, Command, Envelope, FailoverStep, MemberEvent, NetworkCommand, Object,
-    ReplicaIntent, SessionCommand, State, UserEvent, audit_changes,
+    ApplyResult, BatchOrigin, BillingCommand, Command, Envelope, FailoverStep, MemberEvent, NetworkCommand,
+    Object, ReplicaIntent, SessionCommand, State, UserEvent, audit_changes,
 };
 
 use super::to_text;
@@ -212,6 +212,11 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
             ("expire", if more > 0 { format!("{some} and {more} more") } else { some })
         }
         Command::HostUnreachable(host) => ("host-unreachable", host.host.clone()),
+        Command::Billing(BillingCommand::Close { month, unobserved }) => {
+            let decision =
+                unobserved.map(|treatment| format!(", unobserved periods: {}", to_text(&treatment)));
+            ("close", format!("month {month}{}", decision.unwrap_or_default()))
+        }
         Command::Upgrade(upgrade) => ("upgrade", format!("cluster version {}", upgrade.version)),
         Command::Compare(compare) => ("compare", compare.host.clone()),
         Command::Resume(resume) if resume.without.is_empty() => ("resume", "cluster".to_owned()),
@@ -223,7 +228,8 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
             }
             _ => return None,
         },
-        Command::HostAddresses(_)
+        Command::Billing(BillingCommand::Tick)
+        | Command::HostAddresses(_)
         | Command::HostSeen(_)
         | Command::Report(_)
         | Command::Backup(_)

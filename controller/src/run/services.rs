@@ -19,6 +19,7 @@ use crate::fleet::{DeadHostTime, Fleet};
 use crate::instance_metrics::MetricsStore;
 use crate::pki::Enrolment;
 use crate::service::{Observations, Service, Settings as ServiceSettings};
+use crate::statements::Statements;
 use crate::store::projection::{Health, Projection};
 use crate::volume_backups::BackupDispatcher;
 use crate::{http, reconcile};
@@ -145,6 +146,7 @@ impl Services {
             service: service.clone(),
             backups,
             audit_trail,
+            statements: Statements::new(store.clone(), projection.flushed()),
             blobs: blobs.clone(),
             uploads: http::Uploads::new(
                 blobs.clone(),

@@ -68,7 +68,7 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
                 _ => operator,
             }
         }
-        Kind::Model => operator || !call.is_write(),
+        Kind::Model | Kind::PriceList => operator || !call.is_write(),
         Kind::Tenant => match call {
             Call::Member(command) => match command.event {
                 MemberEvent::Onboard { .. } => operator,

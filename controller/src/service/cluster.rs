@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rempart_api::billing::{Month, Treatment};
 use rempart_api::cluster::{ExposureReport, MachineReport, ReplicaList};
 use rempart_model::{
     Command, Envelope, Message, NetworkCommand, Refusal, RefusalClass, ReplicaCommand, ReplicaIntent,
@@ -69,6 +70,8 @@ pub enum ClusterCall {
     },
     /// Changes the network policy, or starts a network check.
     Network(NetworkCommand),
+    /// Closes a month, with a decision on its unobserved periods.
+    CloseMonth(Month, Treatment),
     /// Lets a restored cluster accept writes again.
     Resume {
         /// Hosts that are not waited for.
@@ -203,6 +206,10 @@ impl Service {
             }
             ClusterCall::Network(command) => {
                 self.propose_change(request, Command::Network(Box::new(command.clone()))).await
+            }
+            &ClusterCall::CloseMonth(month, treatment) => {
+                let command = rempart_model::BillingCommand::Close { month, unobserved: Some(treatment) };
+                self.propose_change(request, Command::Billing(command)).await
             }
             ClusterCall::Lead { replica_id } => self.lead(*replica_id).await,
             ClusterCall::Join { replica_id, address } => {

@@ -148,6 +148,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         overdue: &overdue,
         waiting_long: state.waiting().filter(has_waited_long).count(),
         without_backup: volumes_without_backup(state),
+        held_month: state.held_month(),
         suspect_backups: state.of_kind(Kind::Backup).filter(|backup| backup.may_lack_changes()).count(),
     };
     let findings = findings::collect(&facts);

@@ -51,6 +51,7 @@ pub use rows::{
     AuditRow, Batch, FullState, LazyMark, LoadedRows, LogMark, ResourceRow, Rows, UsageKey, UsageRow, Write,
 };
 pub use search::{AuditSearch, AuditSearchPage};
+pub use usage::UsageSearch;
 
 use embedded::EmbeddedPostgres;
 use session::{DbEndpoint, Session};

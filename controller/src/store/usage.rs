@@ -3,6 +3,8 @@
 //! They share the gaps of the audit trail (`history.rs`): a range leaves the list of gaps only after its records have been added. Unlike
 //! audit rows, they are never trimmed.
 
+use std::ops::{Range, RangeInclusive};
+
 use sqlx::PgConnection;
 use tokio::time::timeout;
 use uuid::Uuid;
@@ -10,6 +12,30 @@ use uuid::Uuid;
 use super::commit::column;
 use super::rows::{UsageKey, UsageRow};
 use super::{COMMIT_TIMEOUT, OpenDatabase, Store, StoreError};
+
+/// A search for the records that overlap a period.
+#[derive(Debug, Clone)]
+pub struct UsageSearch {
+    /// The tenant, resource and end of the last record that has been read.
+    after: (Uuid, Uuid, i64),
+    last_tenant: Uuid,
+    period_ms: Range<i64>,
+    last_index: u64,
+}
+
+impl UsageSearch {
+    /// Creates a search among the records of `tenants` that the entries up to `last_index` have closed.
+    #[must_use]
+    pub fn new(tenants: RangeInclusive<Uuid>, period_ms: Range<i64>, last_index: u64) -> UsageSearch {
+        let (first_tenant, last_tenant) = tenants.into_inner();
+        UsageSearch { after: (first_tenant, Uuid::nil(), i64::MIN), last_tenant, period_ms, last_index }
+    }
+
+    /// Makes the next page begin after `row`.
+    pub fn continue_after(&mut self, row: &UsageRow) {
+        self.after = (row.tenant_uid, row.uid, row.to_ms);
+    }
+}
 
 /// The columns of the table, in their order.
 type Columns = (i64, i32, Uuid, Uuid, i64, i64, String);
@@ -61,6 +87,32 @@ impl Store {
         .fetch_all(readers)
         .await
         .map_err(session.endpoint().failed("read usage records"))?;
+        Ok(rows.into_iter().map(row_of).collect())
+    }
+
+    /// Returns the next page of a search, ordered by tenant, resource and time.
+    ///
+    /// # Errors
+    /// If Postgres cannot be read.
+    pub async fn search_usage(&self, search: &UsageSearch, limit: u32) -> Result<Vec<UsageRow>, StoreError> {
+        let OpenDatabase { session, readers, .. } = self.opened()?;
+        let (tenant_uid, uid, to_ms) = search.after;
+        let rows: Vec<Columns> = sqlx::query_as(
+            "SELECT log_index, ordinal, tenant_uid, uid, from_ms, to_ms, body::text FROM usage_record \
+             WHERE (tenant_uid, uid, to_ms) > ($1, $2, $3) AND tenant_uid <= $4 AND to_ms > $5 AND from_ms < $6 AND log_index <= $7 \
+             ORDER BY tenant_uid, uid, to_ms LIMIT $8",
+        )
+        .bind(tenant_uid)
+        .bind(uid)
+        .bind(to_ms)
+        .bind(search.last_tenant)
+        .bind(search.period_ms.start)
+        .bind(search.period_ms.end)
+        .bind(i64::try_from(search.last_index).unwrap_or(i64::MAX))
+        .bind(i64::from(limit))
+        .fetch_all(readers)
+        .await
+        .map_err(session.endpoint().failed("search the usage records"))?;
         Ok(rows.into_iter().map(row_of).collect())
     }
 

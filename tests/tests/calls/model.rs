@@ -308,7 +308,7 @@ impl Model {
         let is_catalogue = urn.kind().info().catalogue || urn.kind() == Kind::Image;
         let allowed = match urn.kind() {
             Kind::Region => reads,
-            Kind::Model => reads || operates,
+            Kind::Model | Kind::PriceList => reads || operates,
             Kind::Host
             | Kind::User
             | Kind::TokenRevocation

@@ -116,7 +116,7 @@ pub(crate) fn rare_calls() -> Vec<Call> {
 
 /// Returns the final calls: rewrites every resource unchanged, deletes it (dependents first), and then reads one name of each kind.
 pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
-    const ORDER: [Kind; 36] = [
+    const ORDER: [Kind; 37] = [
         Kind::ModelEndpoint,
         Kind::LoadBalancer,
         Kind::NatGateway,
@@ -146,6 +146,7 @@ pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
         Kind::TokenRevocation,
         Kind::AddressPool,
         Kind::ProviderNetwork,
+        Kind::PriceList,
         Kind::BackupTarget,
         Kind::Model,
         Kind::Host,
@@ -195,11 +196,12 @@ fn unusual_operation(rng: &mut SeededRng) -> Operation {
 
 /// Picks a kind, favouring those with many dependencies and those that the caller is responsible for.
 fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
-    const OPERATOR_KINDS: [(usize, Kind); 13] = [
+    const OPERATOR_KINDS: [(usize, Kind); 14] = [
         (3, Kind::Host),
         (3, Kind::Tenant),
         (2, Kind::AddressPool),
         (2, Kind::ProviderNetwork),
+        (1, Kind::PriceList),
         (2, Kind::BackupTarget),
         (2, Kind::Model),
         (2, Kind::TokenRevocation),
@@ -276,7 +278,7 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         Kind::AddressPool => &["a1", "a2"],
         // There is no host that could take a snapshot or backup.
         Kind::Snapshot | Kind::Backup | Kind::BackupSchedule | Kind::BackupBucket => &["k0"],
-        Kind::BackupTarget | Kind::Model | Kind::ProviderNetwork => &["b0"],
+        Kind::BackupTarget | Kind::Model | Kind::ProviderNetwork | Kind::PriceList => &["b0"],
         // No model gets its file.
         Kind::ModelEndpoint => &["e0"],
         Kind::LoadBalancer | Kind::Certificate | Kind::NatGateway => &["l0"],

@@ -64,6 +64,10 @@ pub(crate) fn generate(rng: &mut SeededRng, urn: &Urn, key: &str) -> Value {
             json!({ "place": "s3://mine", "endpoint": "https://s3.example", "accessKeyId": "a", "secretAccessKey": "b" })
         }
         Kind::BackupTarget => json!({ "place": rng.pick(&["/mnt/a", "/mnt/a", "/mnt/b", "backups"]) }),
+        Kind::PriceList => {
+            let price = json!({ "item": "instance", "monthly": rng.pick(&["4.50", "4.50", "0", "4,50"]) });
+            json!({ "validFrom": "2027-01-01", "currency": "EUR", "prices": [price] })
+        }
         Kind::ProviderNetwork => {
             json!({ "interface": rng.pick(&["br0", "br0", "bond0", "-"]), "cidr": { "ipv4": "192.0.2.0/24" } })
         }

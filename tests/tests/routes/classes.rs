@@ -119,8 +119,20 @@ fn class(operation: &Operation) -> Option<AccessClass> {
             | "{instance}/guest/identity"
             | "{instance}/guest/password",
         ) => AccessClass::Power,
-        ("rempart.catalogue", false, "models", "") if operation.method == "get" => AccessClass::Authenticated,
+        ("rempart.catalogue", false, "models" | "price-lists", "") if operation.method == "get" => {
+            AccessClass::Authenticated
+        }
         ("rempart.catalogue", false, "models", "" | "/content") => AccessClass::Operators,
+        ("rempart.catalogue", false, "price-lists", "") => AccessClass::Operators,
+        ("rempart.billing", false, "prices", "") => AccessClass::Authenticated,
+        ("rempart.billing", false, "statements", "{month}" | "{month}/lines")
+            if path.contains("{tenant}") =>
+        {
+            AccessClass::Administration
+        }
+        ("rempart.billing", false, "statements", "{month}" | "{month}/lines" | "{month}/close") => {
+            AccessClass::Operators
+        }
         ("rempart.catalogue", false, "distributions", "") => AccessClass::Authenticated,
         ("seca.region", false, "regions", "") => AccessClass::Authenticated,
         // Without a query it names nothing that could be refused.

@@ -179,6 +179,10 @@ fn sample_resources() -> Vec<(Urn, Value)> {
             json!({ "interface": "br0", "cidr": { "ipv4": "192.0.2.0/24" } }),
         ),
         (Urn::global(Kind::Model, ITEM), json!({"sha256": "a".repeat(64), "license": "mit"})),
+        (
+            Urn::global(Kind::PriceList, ITEM),
+            json!({ "validFrom": "2027-01-01", "currency": "EUR", "prices": [{ "item": "gpu", "monthly": "1" }] }),
+        ),
         (Urn::global(Kind::User, ITEM), json!({})),
         (Urn::global(Kind::TokenRevocation, ITEM), json!({ "subject": "zed" })),
         (tenant(Kind::Workspace, "ws"), json!({})),
@@ -242,6 +246,7 @@ pub(crate) fn fill_path(path: &str, params: &PathParams) -> String {
         .replace("{instance}", instance)
         .replace("{kind}", "serial")
         .replace("{code}", "00000-00000")
+        .replace("{month}", "current")
         .replace("{section}", "using")
         .replace("{name}", item)
         // These ids match no controller and no object on a host.

@@ -34,10 +34,11 @@ fn restricted_operations(operations: &[Operation]) -> impl Iterator<Item = &Oper
         "/session/",
     ];
     let is_restricted = |operation: &&Operation| {
-        // Every tenant reads the catalogue of models.
-        let reads_models = operation.method == "get" && operation.path.contains("/models");
+        // Every tenant reads the catalogue of models, and the prices.
+        let reads_catalogue = operation.method == "get"
+            && ["/models", "/price"].iter().any(|part| operation.path.contains(part));
         !operation.is_public
-            && !reads_models
+            && !reads_catalogue
             && !OTHERS.iter().any(|provider| operation.path.contains(provider))
     };
     operations.iter().filter(is_restricted)

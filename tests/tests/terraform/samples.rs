@@ -69,6 +69,14 @@ pub(crate) fn samples() -> Vec<Sample> {
             json!({ "blocks": ["203.0.113.0/28", "198.51.100.0/28"] }),
         ),
         sample(
+            Urn::global(Kind::PriceList, "item"),
+            json!({ "validFrom": "2027-01-01", "currency": "EUR", "prices": [{ "item": "gpu", "monthly": "1" }] }),
+            json!({
+                "validFrom": "2027-02-01", "currency": "CHF", "provider": "Example",
+                "prices": [{ "item": "instance", "variant": "dxs", "monthly": "4.5" }],
+            }),
+        ),
+        sample(
             Urn::global(Kind::ProviderNetwork, "item"),
             json!({ "interface": "br0", "zone": "a", "cidr": { "ipv4": "192.0.2.0/24" } }),
             json!({

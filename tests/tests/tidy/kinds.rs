@@ -22,6 +22,8 @@ const FOREIGN_KINDS: Exceptions = &[
         "ModelEndpoint Network NetworkSku Nic PublicIp Role RoleAssignment RouteTable Session Snapshot StorageSku",
     ),
     ("core", "NatGateway ProviderNetwork Subnet TokenRevocation User WorkspaceQuota"),
+    // SKUs can have a price.
+    ("billing", "InstanceSku StorageSku"),
     // A workspace contains networks.
     ("iam", "Network"),
     // Endpoints answer the challenges of their certificates.

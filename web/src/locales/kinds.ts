@@ -54,6 +54,7 @@ const ENTRIES: { [K in Kind]: KindEntry<K> } = {
     icon: "network",
     text: () => import("./provider-networks"),
   },
+  "price-list": { en: ["price list", "Price lists"], fr: ["grille tarifaire", "Grilles tarifaires", "f"] },
   model: { en: ["model", "Models"], fr: ["modèle", "Modèles", "m"] },
   "model-endpoint": {
     en: ["model endpoint", "Model endpoints"],

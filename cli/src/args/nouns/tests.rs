@@ -60,7 +60,10 @@ fn every_command_that_is_named_after_a_kind_is_a_noun() {
     let root = Args::command();
     for command in root.get_subcommands().filter(|command| command.find_subcommand("show").is_some()) {
         let name = command.get_name();
-        assert!(name == "context" || nouns().any(|noun| noun == name), "the row of {name} has no command");
+        assert!(
+            ["context", "statement"].contains(&name) || nouns().any(|noun| noun == name),
+            "the row of {name} has no command"
+        );
     }
 }
 

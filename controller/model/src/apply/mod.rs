@@ -76,7 +76,7 @@ impl State {
         } else {
             *self = State { capacity_changed, core, ..tx.rolled_back() };
         }
-        self.core.clock = now;
+        self.advance_clock(now);
         // A refused batch was planned on a state that has changed since. The leader plans it again under the same request id.
         let is_replanned = outcome.is_err() && matches!(envelope.command, Command::Batch(_));
         let recorded = RecordedAnswer::of(&outcome).filter(|_| !is_replanned);
@@ -208,6 +208,7 @@ impl Tx {
             Command::User(command) => self.change_credentials(command),
             Command::Session(command) => self.session(command),
             Command::Member(command) => self.change_tenant_members(command),
+            Command::Billing(command) => self.billing(command),
             Command::Place(place) => self.place(place),
             Command::HostSeen(seen) => self.host_seen(seen),
             Command::HostUnreachable(host) => self.host_unreachable(host),

@@ -1,5 +1,6 @@
 //! Rules for instances and their SKUs.
 
+use rempart_api::billing::{INSTANCE, MONTHLY_PRICE};
 use rempart_api::compute::{InstanceSkuSpec, InstanceSpec, PowerState};
 use rempart_api::rescue::RescueStatus;
 use rempart_api::tenancy::Countable;
@@ -8,6 +9,7 @@ use thin_vec::ThinVec;
 
 use super::Mobility as _;
 use super::explain::explain_instance;
+use crate::billing::price_lists::annotated_price;
 use crate::core::explanation::{Explanation, FleetCauses};
 use crate::core::object::{DesiredPower, Detail, HostAssignment, InstanceDetail, Meters, Object};
 use crate::core::refusal::{Faults as _, FieldError};
@@ -181,7 +183,11 @@ impl SpecRules for InstanceSpec {
 }
 
 impl SpecRules for InstanceSkuSpec {
-    without!(secrets, zone, admit, usage, meters, status, explain, dependents);
+    without!(secrets, zone, admit, usage, status, explain, dependents);
+
+    fn meters(&self, _state: &State, object: &Object) -> Option<Meters> {
+        annotated_price(object, MONTHLY_PRICE, INSTANCE)
+    }
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/vCPU", self.vcpu.into(), 1, 60);

@@ -3,6 +3,7 @@
 mod addresses;
 pub(crate) mod backups;
 mod batch;
+mod billing;
 mod failover;
 pub(crate) mod images;
 pub(crate) mod inference;
@@ -29,6 +30,7 @@ use super::spec::Spec;
 use super::transition::Step;
 pub use addresses::HostAddressesCommand;
 pub use batch::{BatchCommand, BatchOrigin, BatchStep, ExpectedVersion};
+pub use billing::BillingCommand;
 pub use failover::{FailoverCommand, FailoverStep};
 pub use migration::{MigrationCommand, MigrationEvent, MigrationReport};
 pub use orphans::{AdoptCommand, OrphanAction, OrphanCommand, ReleaseCommand};
@@ -120,6 +122,8 @@ pub enum Command {
     Session(sessions::SessionCommand),
     /// Change the members of a tenant.
     Member(Box<members::MemberCommand>),
+    /// Close a month, or advance the clock.
+    Billing(BillingCommand),
 }
 
 /// See [`Command::Found`].

@@ -12,10 +12,12 @@ pub(crate) mod tpm;
 mod unlock;
 pub(crate) mod upload;
 
+use rempart_api::billing::{MONTHLY_PRICE_PER_GB, VOLUME};
 use rempart_api::storage::{BlockStorageSpec, StorageSkuSpec};
 use rempart_api::tenancy::Countable;
 use rempart_api::{Kind, Reference, Urn};
 
+use crate::billing::price_lists::annotated_price;
 use crate::core::explanation::{Explanation, FleetCauses};
 use crate::core::object::{Detail, HardwareDisk, Meters, Object};
 use crate::core::refusal::{Faults as _, FieldError};
@@ -110,7 +112,11 @@ impl SpecRules for BlockStorageSpec {
 }
 
 impl SpecRules for StorageSkuSpec {
-    without!(secrets, zone, admit, usage, meters, status, explain, dependents);
+    without!(secrets, zone, admit, usage, status, explain, dependents);
+
+    fn meters(&self, _state: &State, object: &Object) -> Option<Meters> {
+        annotated_price(object, MONTHLY_PRICE_PER_GB, VOLUME)
+    }
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/iops", self.iops.into(), 1, 45_000);

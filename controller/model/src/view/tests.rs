@@ -136,8 +136,14 @@ fn populated() -> (World, Vec<Urn>) {
     world.upgrade(6);
     let office = Urn::global(Kind::ProviderNetwork, "office");
     world.created(&office, json!({"interface": "br0", "cidr": {"ipv4": "192.0.2.0/24"}}));
+    let prices = Urn::global(Kind::PriceList, "p");
+    world.created(
+        &prices,
+        json!({"validFrom": "2027-01-01", "currency": "EUR", "prices": [{"item": "gpu", "monthly": "1"}]}),
+    );
     urns.extend([
         office,
+        prices,
         endpoint(),
         in_w1(Kind::NatGateway, "nat"),
         in_w1(Kind::Certificate, "c"),

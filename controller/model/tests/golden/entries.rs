@@ -73,6 +73,7 @@ labels!(command_label, COMMANDS, Command {
     Failover => "failover", Migration => "migration",
     User => "user",
     Session => "session",
+    Billing => "billing",
     Member => "member",
     Download => "download",
     Model => "model",
@@ -117,6 +118,7 @@ labels!(spec_label, SPECS, Spec {
     Certificate => "certificate",
     NatGateway => "nat-gateway",
     ProviderNetwork => "provider-network",
+    PriceList => "price-list",
     Session => "session",
 });
 
@@ -420,6 +422,7 @@ fn samples() -> Vec<Envelope> {
         .chain([crate::backups::report()])
         .chain(crate::provider_networks::commands())
         .chain(crate::uploads::commands())
+        .chain(crate::metering::commands())
         .map(envelope)
         .collect()
 }

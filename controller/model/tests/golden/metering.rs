@@ -1,10 +1,14 @@
-//! Samples of usage intervals.
+//! Samples of usage intervals, price lists and the closing of months.
 
 use std::sync::Arc;
 
+use rempart_api::billing::{Month, PriceListSpec, Treatment};
 use rempart_api::gpu::InstanceGpus;
 use rempart_api::{Kind, Urn};
-use rempart_model::{CoreState, MeteredPeriod, Meters, Object, OpenInterval, UsageRecord};
+use rempart_model::{
+    BillingCommand, Command, CoreState, MeteredPeriod, Meters, Object, OpenInterval, Spec, UsageRecord,
+};
+use serde_json::json;
 
 use crate::{check, map, time, uuid};
 
@@ -18,6 +22,7 @@ fn meters() -> Meters {
         storage_bytes: Some(1 << 40),
         backup_target: Some("main".into()),
         ipv6: Some(false),
+        prices: None,
     }
 }
 
@@ -27,8 +32,45 @@ pub(crate) fn row(objects: &[Object]) -> Object {
 }
 
 pub(crate) fn core() -> CoreState {
-    let period = MeteredPeriod { since: time(0), unobserved: vec![(time(1), time(2))] };
+    let period =
+        MeteredPeriod { since: time(0), unobserved: vec![(time(1), time(2))], ..MeteredPeriod::default() };
     CoreState { metered: Some(Arc::new(period)), ..CoreState::default() }
+}
+
+pub(crate) fn closed_core() -> CoreState {
+    let period = MeteredPeriod {
+        waived: vec![(time(1), time(2))],
+        closed: Some(Month::of(time(0))),
+        ..MeteredPeriod::default()
+    };
+    CoreState { metered: Some(Arc::new(period)), ..CoreState::default() }
+}
+
+fn prices() -> PriceListSpec {
+    let prices = json!([{"item": "instance", "variant": "dxs", "monthly": "4.5"}]);
+    serde_json::from_value(
+        json!({"validFrom": "2027-02-01", "currency": "EUR", "provider": "Example", "prices": prices}),
+    )
+    .unwrap()
+}
+
+pub(crate) fn commands() -> [Command; 5] {
+    let close =
+        |unobserved| Command::Billing(BillingCommand::Close { month: Month::of(time(0)), unobserved });
+    [
+        Command::Put(Box::new(crate::entries::put(Urn::global(Kind::PriceList, "p"), prices().into()))),
+        Command::Billing(BillingCommand::Tick),
+        close(None),
+        close(Some(Treatment::Charge)),
+        close(Some(Treatment::Waive)),
+    ]
+}
+
+pub(crate) fn price_list(objects: &[Object]) -> Object {
+    let pool = objects.iter().find(|object| object.spec.kind() == Kind::AddressPool).unwrap();
+    let meters = Meters { prices: Some(Arc::new(prices())), ..Meters::default() };
+    let interval = Some(Arc::new(OpenInterval { since: time(1), meters }));
+    Object { urn: Urn::global(Kind::PriceList, "p"), spec: Spec::from(prices()), interval, ..pool.clone() }
 }
 
 #[test]

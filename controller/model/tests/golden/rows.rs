@@ -147,6 +147,7 @@ fn golden_cores_round_trip() {
             defaults,
             crate::fleet_network::core_row(),
             crate::metering::core(),
+            crate::metering::closed_core(),
         ],
         label,
         &labels,
@@ -477,6 +478,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::provider_networks::rows(&objects));
     objects.extend(crate::uploads::rows(&objects));
     objects.push(crate::metering::row(&objects));
+    objects.push(crate::metering::price_list(&objects));
     objects
 }
 

@@ -167,8 +167,9 @@ impl Log {
             assert!(applied.changes.is_empty());
             assert!(self.state.objects().zip(&before).all(|(after, before)| Arc::ptr_eq(after, before)));
             assert_eq!(self.state.objects().count(), before.len());
-            let clock = self.state.core().clock;
-            assert_eq!(*self.state.core(), CoreState { clock, ..state_before.core().clone() });
+            // Any entry can move the clock, and thereby record a jump.
+            let (clock, metered) = (self.state.core().clock, self.state.core().metered.clone());
+            assert_eq!(*self.state.core(), CoreState { clock, metered, ..state_before.core().clone() });
         }
         if matches!(envelope.command, Command::Batch(_)) && !applied.repeated {
             // The leader plans a refused batch again, under the same request id.
@@ -303,7 +304,8 @@ impl Log {
                 | Command::Download(_)
                 | Command::User(_)
                 | Command::Session(_)
-                | Command::Member(_),
+                | Command::Member(_)
+                | Command::Billing(_),
             ) => note("fill"),
             (Ok(_), Command::Revert(_)) => note("revert"),
             (Ok(_), Command::Unlock(_)) => note("unlock"),

@@ -88,7 +88,7 @@ fn expected_permission(caller: &str, kind: Kind, scope_name: &str, operation: Op
     match kind {
         Kind::Region => read || (operates && write),
         Kind::Session => false,
-        Kind::Model => read || operates,
+        Kind::Model | Kind::PriceList => read || operates,
         Kind::Host
         | Kind::User
         | Kind::Migration

@@ -49,6 +49,8 @@ pub(super) struct FindingInputs<'a> {
     pub(super) without_backup: usize,
     /// Backups that relied on a faulty record of changes.
     pub(super) suspect_backups: usize,
+    /// The earliest month whose statements await an operator's decision.
+    pub(super) held_month: Option<rempart_api::billing::Month>,
 }
 
 /// Number of entries by which a healthy database may briefly lag.
@@ -267,6 +269,17 @@ fn check_resources(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
             message,
             message!("health.instances-unplaced-fix", "Run rempart fleet instances --waiting for the cause"),
         );
+    }
+    if let Some(month) = facts.held_month {
+        let message = message!(
+            "health.statements-held",
+            "The statements of {month} are not closed, because of a restore or a jump of the clock."
+        );
+        let next = message!(
+            "health.statements-held-fix",
+            "Review the unobserved periods, then run rempart statement close"
+        );
+        add_finding(findings, Urgency::Soon, "statements-held", message, next);
     }
     if facts.without_backup > 0 {
         let message =

@@ -24,3 +24,28 @@ async fn pages_continue_within_an_entry_and_may_be_added_twice() {
     assert_eq!(store.usage(UsageKey::first_of(2), 3, 2).await.unwrap(), rows[1..3]);
     assert_eq!(store.usage(rows[2].key.next(), 3, 5).await.unwrap(), rows[3..5]);
 }
+
+#[tokio::test]
+async fn search_returns_the_records_of_a_period_resource_by_resource() {
+    let store = fresh_store().await;
+    let row = |log_index, tenant, uid, from_ms, to_ms| UsageRow {
+        tenant_uid: Uuid::from_u128(tenant),
+        uid: Uuid::from_u128(uid),
+        from_ms,
+        to_ms,
+        ..usage(log_index, 0)
+    };
+    let wanted = [row(3, 2, 7, 5, 11), row(6, 2, 7, 11, 30), row(5, 2, 8, 12, 13)];
+    let others = [
+        row(1, 2, 8, 0, 10),
+        row(2, 1, 6, 10, 11),
+        row(4, 3, 9, 10, 12),
+        row(7, 2, 8, 20, 31),
+        row(9, 2, 9, 15, 32),
+    ];
+    store.add_usage(&[&wanted[..], &others].concat()).await.unwrap();
+    let mut search = UsageSearch::new(Uuid::from_u128(2)..=Uuid::from_u128(2), 10..20, 8);
+    assert_eq!(store.search_usage(&search, 1).await.unwrap(), wanted[..1]);
+    search.continue_after(&wanted[0]);
+    assert_eq!(store.search_usage(&search, 10).await.unwrap(), wanted[1..]);
+}

@@ -2,6 +2,7 @@
 
 import { quotaNouns } from "../quota-nouns";
 import balancers from "./balancers.json";
+import billing from "./billing.json";
 import certificates from "./certificates.json";
 import consoles from "./consoles.json";
 import endpoints from "./endpoints.json";
@@ -28,6 +29,7 @@ export const messages = {
   ...providerNetworks,
   ...routing,
   ...balancers,
+  ...billing,
   ...certificates,
   ...permissions,
   ...uploads,

@@ -56,6 +56,7 @@ impl Tx {
             | Command::Download(_)
             | Command::User(_)
             | Command::Member(_)
+            | Command::Billing(_)
             | Command::Place(_)
             | Command::Capture(_)
             | Command::WindDown(_)

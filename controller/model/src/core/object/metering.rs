@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use rempart_api::billing::{Month, PriceListSpec};
 use rempart_api::gpu::InstanceGpus;
 use rempart_api::{Timestamp, Urn};
 use serde::{Deserialize, Serialize};
@@ -31,6 +32,8 @@ pub struct Meters {
     pub backup_target: Option<Arc<str>>,
     /// Whether a public IP is an IPv6 address.
     pub ipv6: Option<bool>,
+    /// The prices that a price list or a SKU sets. Such a resource costs nothing itself.
+    pub prices: Option<Arc<PriceListSpec>>,
 }
 
 impl Meters {
@@ -49,13 +52,19 @@ pub struct OpenInterval {
 }
 
 /// The periods that a cluster's usage records cover.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MeteredPeriod {
     /// The time at which metering began.
     pub since: Timestamp,
-    /// The periods from a backup to its restore. Their changes are lost, so resources count as the backup had them.
+    /// The periods from a backup to its restore, and the jumps of the clock. Resources count as they were at the start of each.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub unobserved: Vec<(Timestamp, Timestamp)>,
+    /// The parts of those periods that an operator has made free.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub waived: Vec<(Timestamp, Timestamp)>,
+    /// The latest month that is closed.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub closed: Option<Month>,
 }
 
 impl Object {

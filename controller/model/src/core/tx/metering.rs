@@ -16,11 +16,14 @@ use crate::core::object::{MeteredPeriod, Meters, Object, OpenInterval, SparseMap
 use crate::core::planted::planted;
 use crate::core::state::State;
 
+/// The time between two entries from which it counts as unobserved.
+const JUMP_MS: i64 = 24 * 3_600_000;
+
 /// A closed interval in which a resource's meters and labels did not change. It is stored for ever, so its format is frozen.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UsageRecord {
-    /// The uid of the tenant, whose name may later belong to another one.
+    /// The uid of the tenant, whose name may later belong to another one. It is nil in the records of prices.
     pub tenant_uid: Uuid,
     /// The uid of the resource.
     pub uid: Uuid,
@@ -40,7 +43,40 @@ pub struct UsageRecord {
     pub labels: SparseMap,
 }
 
+impl UsageRecord {
+    /// Returns the record for the open interval of `object`, if that ends at `to`.
+    fn of(object: &Object, tenant_uid: Uuid, to: Timestamp) -> Option<UsageRecord> {
+        let OpenInterval { since, meters } = object.interval.as_deref()?;
+        Some(UsageRecord {
+            tenant_uid: if meters.prices.is_some() { Uuid::nil() } else { tenant_uid },
+            uid: object.uid,
+            urn: object.urn.clone(),
+            part_of: object.manager().cloned(),
+            from: *since,
+            to,
+            meters: meters.clone(),
+            labels: object.labels.clone(),
+        })
+    }
+}
+
 impl State {
+    /// Returns the open interval of `object` as a record that never ends.
+    pub fn open_record(&self, object: &Object) -> Option<UsageRecord> {
+        let tenant = self.get(&Urn::global(Kind::Tenant, object.urn.tenant()));
+        UsageRecord::of(object, tenant.map_or(Uuid::nil(), |tenant| tenant.uid), Timestamp::MAX)
+    }
+
+    /// Sets the clock to the time of the entry just applied, and records a large jump.
+    pub(crate) fn advance_clock(&mut self, now: Timestamp) {
+        let before = std::mem::replace(&mut self.core.clock, now);
+        if let Some(period) = &mut self.core.metered
+            && now.unix_ms() - before.max(period.since).unix_ms() >= JUMP_MS
+        {
+            Arc::make_mut(period).unobserved.push((before, now));
+        }
+    }
+
     /// Returns the meters that `object` must have in this state.
     pub(crate) fn measure(&self, object: &Object) -> Option<Meters> {
         let is_metered = self.core.metered.is_some() && !object.is_deleting();
@@ -74,16 +110,8 @@ impl State {
             let interval = before.interval.as_ref()?;
             let after = change.after.as_deref().filter(|after| after.uid == before.uid);
             let is_open = after.is_some_and(|after| after.interval == before.interval);
-            (!is_open && interval.since < self.core.clock).then(|| UsageRecord {
-                tenant_uid: tenant_uid(before.urn.tenant()),
-                uid: before.uid,
-                urn: before.urn.clone(),
-                part_of: before.manager().cloned(),
-                from: interval.since,
-                to: self.core.clock,
-                meters: interval.meters.clone(),
-                labels: before.labels.clone(),
-            })
+            let is_closed = !is_open && interval.since < self.core.clock;
+            is_closed.then(|| UsageRecord::of(before, tenant_uid(before.urn.tenant()), self.core.clock))?
         };
         changes.iter().filter_map(close).collect()
     }
@@ -102,7 +130,7 @@ impl State {
 
     /// Turns metering on, and returns the billable resources, which still lack their intervals.
     fn begin_metering(&mut self, now: Timestamp) -> Vec<Object> {
-        self.core.metered = Some(Arc::new(MeteredPeriod { since: now, unobserved: Vec::new() }));
+        self.core.metered = Some(Arc::new(MeteredPeriod { since: now, ..MeteredPeriod::default() }));
         let billable = self.objects().filter(|object| self.measure(object).is_some());
         billable.map(|object| (**object).clone()).collect()
     }

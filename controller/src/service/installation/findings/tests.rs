@@ -135,6 +135,7 @@ impl Fixture {
             waiting_long: self.waiting,
             without_backup: self.without_backup,
             suspect_backups: 0,
+            held_month: None,
         })
     }
 

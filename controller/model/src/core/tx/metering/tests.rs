@@ -178,7 +178,7 @@ fn metering_begins_with_the_upgrade_or_with_the_restore_of_an_older_backup() {
     restored.restore(&upgraded.state);
     upgraded.upgrade(6);
     for world in [upgraded, restored] {
-        let period = MeteredPeriod { since: now(&world), unobserved: Vec::new() };
+        let period = MeteredPeriod { since: now(&world), ..MeteredPeriod::default() };
         assert_eq!(world.state.core().metered.as_deref(), Some(&period));
         let opened = world.state.objects().filter_map(|object| Some(object.interval.as_ref()?.since));
         assert_eq!(Vec::from_iter(opened), [period.since; 2]);
