@@ -28,6 +28,7 @@ pub(super) const TENANT_PAGES: &[&str] = &[
     "/t/acme/ssh-keys",
     "/t/acme/members",
     "/t/acme/activity",
+    "/t/acme/costs",
     "/account",
     "/login",
 ];
@@ -45,6 +46,7 @@ pub(super) const OPERATOR_PAGES: &[&str] = &[
     "/region/controllers",
     "/region/users",
     "/region/audit",
+    "/region/costs",
     "/region/resources",
 ];
 

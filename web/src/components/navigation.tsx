@@ -32,6 +32,7 @@ export const tenantMenu = (tenant: string, workspace: string) =>
   buildMenu({ tenant, workspace }, [`/t/${tenant}`, t.nav.overview, "overview"], {
     administration: [
       [`/t/${tenant}/members`, t.nav.members, "people"],
+      [`/t/${tenant}/costs`, t.nav.costs, "coin"],
       [`/t/${tenant}/activity`, t.nav.activity, "clock"],
       [`/t/${tenant}/w/${workspace}/resources`, t.nav.resources, "code"],
     ],
@@ -42,6 +43,7 @@ export function operatorMenu(): Menu {
   const after: Entries = {
     infrastructure: [["/region/controllers", t.nav.controllers, "chip"]],
     administration: [
+      ["/region/costs", t.nav.costs, "coin"],
       ["/region/audit", t.nav.audit, "clock"],
       ["/region/resources", t.nav.resources, "code"],
     ],

@@ -127,6 +127,7 @@ export const en = {
   nav: {
     overview: "Overview",
     members: "Members",
+    costs: "Costs",
     activity: "Activity",
     resources: "Resources",
     status: "Status",
@@ -240,8 +241,6 @@ export const en = {
   remainingQuota: (amounts: string) => `Remaining quota: ${amounts}.`,
   ofMemory: (size: string) => `${size} of memory`,
   overQuota: (what: string) => `exceeds quota: ${what}`,
-  perMonth: (price: string) => `${price} per month`,
-  perGigabyteMonth: (price: string) => `${price} per GB per month`,
   sshKeys: "SSH keys",
   network: "Network",
   automatic: "Automatic",

@@ -132,6 +132,7 @@ export const fr: typeof en = {
   nav: {
     overview: "Vue d’ensemble",
     members: "Membres",
+    costs: "Coûts",
     activity: "Activité",
     resources: "Ressources",
     status: "État",
@@ -250,8 +251,6 @@ export const fr: typeof en = {
   remainingQuota: (amounts) => `Quota restant : ${amounts}.`,
   ofMemory: (size) => `${size} de mémoire`,
   overQuota: (what) => `quota dépassé : ${what}`,
-  perMonth: (price) => `${price} par mois`,
-  perGigabyteMonth: (price) => `${price} par Go et par mois`,
   sshKeys: "Clés SSH",
   network: "Réseau",
   automatic: "Automatique",

@@ -1,11 +1,20 @@
-// Cost estimates from the prices that the operator sets as SKU annotations. Nothing is metered or billed.
+// The prices that are in effect, and the estimates that forms derive from them. Actual costs come from the server's statements.
 
-import type { Resource } from "../api/resource";
-import { locale, t } from "../locales";
+import { get } from "../api/call";
+import { useLoaded } from "../api/poll";
+import type { AnySku, CurrentPrice, CurrentPrices, Sku } from "../api/resource";
+import { useTick } from "../api/tick";
+import { locale } from "../locales";
+import { t } from "../locales/costs";
+
+export const BILLING = "/providers/rempart.billing/v1";
 
 /** The price annotations of instance sizes and storage classes. Values have the form `12.50 EUR`. */
 export const PRICE_KEYS = { instance: "rempart.monthly-price", gigabyte: "rempart.monthly-price-per-gb" } as const;
 export type Unit = keyof typeof PRICE_KEYS;
+
+/** The items under which price lists have these SKUs. */
+export const SKU_ITEMS = { instance: "instance", gigabyte: "volume" } as const;
 
 /** A monthly price. */
 export interface Price {
@@ -13,34 +22,88 @@ export interface Price {
   currency: string;
 }
 
-type Priced = Pick<Resource, "annotations"> | undefined;
+/** The prices in effect, or `undefined` until the server has answered. */
+export type Prices = readonly CurrentPrice[] | undefined;
 
-/** Returns the price of `count` units, or `undefined` if the annotation is missing or invalid. */
-export function priceOf(sku: Priced, unit: Unit, count = 1): Price | undefined {
-  const [, amount, currency] = /^(\d{1,9}(?:\.\d{1,6})?) ([A-Z]{3})$/.exec(sku?.annotations?.[PRICE_KEYS[unit]] ?? "") ?? [];
-  return currency && count > 0 ? { amount: Number(amount) * count, currency } : undefined;
+type Priced = Pick<AnySku, "metadata" | "annotations"> | undefined;
+
+/** The latest answer. A form starts with it, and keeps it if a refresh fails. */
+let latest: Prices;
+
+/** Returns the prices in effect, which are empty if the server has none or cannot provide them. They are refreshed after each action. */
+export function usePrices(): Prices {
+  const load = () =>
+    get<CurrentPrices>(`${BILLING}/prices`).then(
+      ({ items }) => (latest = items),
+      () => latest ?? [],
+    );
+  return useLoaded(load, [useTick()]) ?? latest;
 }
+
+/** Returns the form in which the server compares variants. */
+const canonicalVariant = (variant: string) => variant.toLowerCase().replace(/^seca\./, "");
+
+/** Returns the price of a variant, or else that of the item's other variants. */
+function listedPrice(prices: Prices, item: string, variant: string): Price | undefined {
+  const ofItem = prices?.filter((price) => price.item === item) ?? [];
+  const found =
+    ofItem.find((price) => price.variant === variant) ??
+    ofItem.find((price) => price.variant && canonicalVariant(price.variant) === canonicalVariant(variant)) ??
+    ofItem.find((price) => !price.variant);
+  return found && { amount: Number(found.monthly), currency: found.currency };
+}
+
+/** Returns the price in a SKU's annotation, or `undefined` if that is missing or invalid. */
+export function annotatedPrice(sku: Priced, unit: Unit): Price | undefined {
+  const [, amount, currency] = /^(\d{1,9}(?:\.\d{1,6})?) ([A-Z]{3})$/.exec(sku?.annotations?.[PRICE_KEYS[unit]] ?? "") ?? [];
+  return currency ? { amount: Number(amount), currency } : undefined;
+}
+
+const times = (price: Price | undefined, count: number) => (price && count > 0 ? { ...price, amount: price.amount * count } : undefined);
+
+/** Returns the price of `count` units of a SKU. Before cluster version 6 the server lists no prices, so the annotation is read here. */
+export function priceOf(prices: Prices, sku: Priced, unit: Unit, count = 1): Price | undefined {
+  if (!prices || !sku) return undefined;
+  return times(prices.length ? listedPrice(prices, SKU_ITEMS[unit], sku.metadata.name) : annotatedPrice(sku, unit), count);
+}
+
+export const gpuPrice = (prices: Prices, { spec: { gpu } }: Sku) => gpu && times(listedPrice(prices, "gpu", gpu.model), gpu.count);
+
+/** Returns the price of a running instance of this size, with its GPUs. */
+export function sizePrice(prices: Prices, sku: Sku | undefined): Price | undefined {
+  const [own, gpus] = [priceOf(prices, sku, "instance"), sku && gpuPrice(prices, sku)];
+  return own && gpus ? sum(own, gpus) : (own ?? gpus);
+}
+
+export const publicIpPrice = (prices: Prices, version = "IPv4") => listedPrice(prices, "public-ip", version);
 
 /** Adds two prices. Returns `undefined` if one is missing or the currencies differ, so that a partial sum is never shown. */
 export const sum = (a: Price | undefined, b: Price | undefined): Price | undefined =>
   a && a.currency === b?.currency ? { ...a, amount: a.amount + b.amount } : undefined;
 
-const money = ({ amount, currency }: Price, exact: boolean) =>
-  amount.toLocaleString(locale, { style: "currency", currency, ...(exact && { maximumFractionDigits: 6 }) });
+/**
+ * Formats an amount. A decimal string is never converted to a floating-point number. By default, only amounts below one cent get
+ * more digits, instead of being rounded to zero.
+ */
+export const money = (amount: number | string, currency: string, isExact = Number(amount) < 0.01) =>
+  new Intl.NumberFormat(locale, { style: "currency", currency, ...(isExact && { maximumFractionDigits: 6 }) }).format(
+    amount as number | Intl.StringNumericLiteral,
+  );
 
-/** Formats the unit price. */
-export function rate(sku: Priced, unit: Unit): string | undefined {
-  const price = priceOf(sku, unit);
-  return price && (unit === "instance" ? t.perMonth : t.perGigabyteMonth)(money(price, true));
-}
+/** Formats a unit price. */
+export const rate = (price: Price | undefined, unit: Unit) =>
+  price && (unit === "instance" ? t.perMonth : t.perGigabyteMonth)(money(price.amount, price.currency, true));
 
-/** Shows a form's total. Amounts below one cent get more digits instead of being rounded to zero. */
+/** Shows a form's total. */
 export function Cost({ price, covers }: { price: Price | undefined; covers?: string }) {
   return price ? (
     <p role="status">
-      <b>{t.perMonth(money(price, price.amount < 0.01))}</b>
+      <b>{t.perMonth(money(price.amount, price.currency))}</b>
       <br />
       {covers && <small>{covers}</small>}
     </p>
   ) : null;
 }
+
+/** Shows the cost of a new public IP. */
+export const PublicIpCost = ({ version }: { version: string }) => <Cost price={publicIpPrice(usePrices(), version)} />;

@@ -41,6 +41,7 @@ const onDemand: readonly Route[] = [
   ],
   ["/t/:tenant/w/:workspace/resources", tenant("Resources")],
   ["/t/:tenant/members", tenant("Members")],
+  ["/t/:tenant/costs", tenant("Costs")],
   ["/t/:tenant/activity", tenant("Activity")],
   // A separate chunk, which includes the YAML library.
   ["/document", () => import("./document").then((file) => file.Document)],
@@ -48,6 +49,7 @@ const onDemand: readonly Route[] = [
   ["/region/catalogue", region("Catalogue")],
   ["/region/controllers", region("Controllers")],
   ["/region/resources", tenant("Resources")],
+  ["/region/costs", tenant("Costs")],
   ["/region/audit", tenant("Audit")],
   ["/account", tenant("Account")],
   ["/login", tenant("Login")],

@@ -8,21 +8,23 @@ import { defaultOf, listSkus } from "../api/skus";
 import { Select, type Binding } from "../components/field";
 import { mebibytes, number } from "../components/format";
 import { t } from "../locales";
-import { Cost, priceOf, rate } from "./price";
+import { Cost, priceOf, rate, usePrices, type Prices } from "./price";
 
 export const speed = ({ iops, bandwidthMB }: VolumeLimits) =>
   [`${number(iops)} IOPS`, bandwidthMB && `${mebibytes(bandwidthMB)}/s`].filter(Boolean).join(" · ");
 
-export function classLabel(sku: StorageSku): string {
+export function classLabel(sku: StorageSku, prices: Prices): string {
   const { metadata, spec, extensions } = sku;
   const isLimited = extensions?.["rempart.storage/limits"] === "on";
   const bandwidthMB = isLimited ? Number(extensions?.["rempart.storage/bandwidth"] ?? 0) : 0;
-  return [metadata.name, speed({ iops: spec.iops, bandwidthMB }), rate(sku, "gigabyte")].filter(Boolean).join(" · ");
+  const price = rate(priceOf(prices, sku, "gigabyte"), "gigabyte");
+  return [metadata.name, speed({ iops: spec.iops, bandwidthMB }), price].filter(Boolean).join(" · ");
 }
 
 /** Shows the cost of a volume of this class and size. */
 export function VolumeCost({ tenant, sku, sizeGB }: { tenant: string; sku: string; sizeGB: number }) {
   const [known, setCurrent] = useState<Record<string, StorageSku | undefined>>({});
+  const prices = usePrices();
   useEffect(() => {
     if (!sku) return;
     void find<StorageSku>(`${skusOf("block-storages", { tenant })}/${sku}`).then(
@@ -30,7 +32,7 @@ export function VolumeCost({ tenant, sku, sizeGB }: { tenant: string; sku: strin
       () => {},
     );
   }, [sku]);
-  return <Cost price={priceOf(known[sku], "gigabyte", sizeGB)} />;
+  return <Cost price={priceOf(prices, known[sku], "gigabyte", sizeGB)} />;
 }
 
 interface Props extends Binding {
@@ -41,6 +43,7 @@ interface Props extends Binding {
 
 export function StorageClass({ tenant, value, onValue, unchanged }: Props) {
   const [skus, setSkus] = useState<StorageSku[]>([]);
+  const prices = usePrices();
   useEffect(() => {
     void listSkus<StorageSku>("block-storages", tenant).then(
       (all) => {
@@ -50,6 +53,6 @@ export function StorageClass({ tenant, value, onValue, unchanged }: Props) {
       () => {},
     );
   }, []);
-  const options = skus.map((sku) => [sku.metadata.name, classLabel(sku)] as const);
+  const options = skus.map((sku) => [sku.metadata.name, classLabel(sku, prices)] as const);
   return <Select label={t.storageClass} value={value} onValue={onValue} empty={unchanged} options={options} />;
 }

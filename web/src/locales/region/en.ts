@@ -43,8 +43,11 @@ export const region = {
   setPrice: "Set price",
   priceOf: (name: string) => `Price of ${name}`,
   priceLabels: { instance: "Price per month", gigabyte: "Price per GB per month" },
-  priceHint:
-    "For example, 12.50. Leave empty for no price. Tenants see prices before they create resources; Rempart does not bill them.",
+  priceHint: "For example, 12.50. It applies to usage from now on. Leave empty to use the price list’s general price, if there is one.",
+  priceOverridden: (list: string) =>
+    `The price list ${list} has its own price for this SKU, which takes precedence. A price that you set here has no effect until that changes.`,
+  fromPriceList: (list: string) => `from price list ${list}`,
+  plusGpus: (price: string) => `GPUs: + ${price}`,
   currency: "Currency",
   currencyHint: "A three-letter code, such as EUR or CHF.",
   invalidPrice: "invalid price (format: 12.50 EUR)",

@@ -47,7 +47,11 @@ export const region: typeof en = {
   priceOf: (name: string) => `Prix de ${name}`,
   priceLabels: { instance: "Prix par mois", gigabyte: "Prix par Go et par mois" },
   priceHint:
-    "Par exemple 12,50. Laissez vide pour ne pas afficher de prix. Les prix sont indiqués avant toute création ; Rempart n’assure pas la facturation.",
+    "Par exemple 12,50. Ce prix s’applique à la consommation à venir. Laissez vide pour utiliser le prix général de la grille tarifaire, s’il existe.",
+  priceOverridden: (list: string) =>
+    `La grille tarifaire ${list} fixe déjà le prix de cette offre, et elle est prioritaire. Tant que c’est le cas, le prix saisi ici reste sans effet.`,
+  fromPriceList: (list: string) => `selon la grille ${list}`,
+  plusGpus: (price: string) => `GPU : + ${price}`,
   currency: "Devise",
   currencyHint: "Code à trois lettres, par exemple EUR ou CHF.",
   invalidPrice: "prix non valide (format : 12.50 EUR)",

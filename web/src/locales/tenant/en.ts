@@ -397,7 +397,8 @@ export const tenant = {
   nobodyCanLogIn:
     "Nobody could log in to this instance. Give it an SSH key and a network, or set a password in your user data.",
   customImage: "custom",
-  instanceCostHint: "Covers the instance and its boot volume. Excludes IP addresses, traffic, snapshots and backups.",
+  instanceCostHint: "Covers the instance and its boot volume. Excludes snapshots and backups.",
+  publicInstanceCostHint: "Covers the instance, its boot volume and its public IP. Excludes snapshots and backups.",
   consolePassword: "Generate a console password",
   passwordNotice: (user: string) => `Save this password now; only its hash is stored. Log in as ${user} and change it:`,
   noNetwork: "No network",

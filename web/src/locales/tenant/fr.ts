@@ -426,7 +426,8 @@ export const tenant: typeof en = {
   nobodyCanLogIn:
     "Personne ne pourrait se connecter à cette instance. Donnez-lui une clé SSH et un réseau, ou définissez un mot de passe dans vos données utilisateur.",
   customImage: "personnalisée",
-  instanceCostHint: "Comprend l’instance et son volume de démarrage. Hors adresses IP, trafic, instantanés et sauvegardes.",
+  instanceCostHint: "Comprend l’instance et son volume de démarrage. Hors instantanés et sauvegardes.",
+  publicInstanceCostHint: "Comprend l’instance, son volume de démarrage et son IP publique. Hors instantanés et sauvegardes.",
   consolePassword: "Générer un mot de passe pour la console",
   passwordNotice: (user) =>
     `Notez-le dès maintenant, seule son empreinte est conservée. Connectez-vous en tant que ${user}, puis modifiez-le :`,

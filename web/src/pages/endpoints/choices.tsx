@@ -9,7 +9,7 @@ import { Select, type Binding } from "../../components/field";
 import { mebibytes } from "../../components/format";
 import { t } from "../../locales/endpoints";
 import { describeSize, smallestFirst } from "../instances/sizes";
-import { rate } from "../price";
+import { rate, sizePrice, usePrices } from "../price";
 
 /** Returns the models that can be served, or `undefined` until the catalogue has been read. */
 export function useModels(): Model[] | undefined {
@@ -34,9 +34,10 @@ export function ModelSelect({ models = [], ...field }: Binding & { models: reado
 /** Selects an instance SKU. With `isOptional`, the user can leave the choice to the server. */
 export function SkuSelect({ tenant, isOptional, ...field }: Binding & { tenant: string; isOptional?: boolean }) {
   const skus = useLoaded(() => listSkus<Sku>("instances", tenant), [tenant]) ?? [];
+  const prices = usePrices();
   const options = smallestFirst(skus.filter(({ spec }) => !spec.gpu || spec.gpu.ram)).map((sku) => {
     const { metadata, spec } = sku;
-    const facts = [metadata.name.replace(/^seca\./, ""), describeSize(spec), rate(sku, "instance")];
+    const facts = [metadata.name.replace(/^seca\./, ""), describeSize(spec), rate(sizePrice(prices, sku), "instance")];
     return [metadata.name, facts.filter(Boolean).join(" · ")] as const;
   });
   return <Select {...field} label={t.instanceSize} options={isOptional ? [["", t.smallestSize], ...options] : options} />;

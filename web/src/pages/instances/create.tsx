@@ -17,7 +17,7 @@ import { Section } from "../../components/section";
 import { t } from "../../locales/tenant";
 import { HardwareProfileField, isWindowsProfile } from "../hardware-profile";
 import { isIso, proposedProfile } from "../images/card";
-import { Cost, priceOf, sum } from "../price";
+import { Cost, priceOf, publicIpPrice, sizePrice, sum, usePrices } from "../price";
 import { QuotaNote, exceededQuota } from "../quota";
 import { classLabel } from "../storage-class";
 import { PasswordNotice, hasCredentials, keepKeys, lastKeyNames, needsCredentials } from "./access";
@@ -97,6 +97,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
   const [storesKeys, setStoresKeys] = useState(true);
   const { busy, problem, run } = useTask();
   const { pull, progress } = usePull();
+  const prices = usePrices();
   const set = (changes: Partial<LaunchFields>) => setFields((before) => ({ ...before, ...changes }));
   /** Returns the props that bind a control to a field. */
   const bind = <K extends keyof LaunchFields>(key: K) => ({
@@ -163,6 +164,8 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
   const diskClass = catalogue.storageSkus.find((item) => item.metadata.name === fields.volumeSku);
   // The sizes of other sources are not known here. The server checks their quota.
   const bootGB = source === "bootVolume" ? 0 : Number(fields.sizeGB) || (image ? defaultGigabytes(image) : 0);
+  const basePrice = sum(sizePrice(prices, selectedSku), priceOf(prices, diskClass, "gigabyte", image ? bootGB : 0));
+  const addressPrice = entered.network?.publicIp ? publicIpPrice(prices) : undefined;
   const loginProblem =
     usesPassword && fields.userData
       ? t.passwordOrUserData
@@ -225,7 +228,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
             </div>
           </Section>
           <Section title={t.sizeAndDisk}>
-            <Sizes skus={catalogue.skus} usage={catalogue.usage} {...bind("sku")} />
+            <Sizes skus={catalogue.skus} usage={catalogue.usage} prices={prices} {...bind("sku")} />
             {source !== "bootVolume" && (
               <div class="columns">
                 <NumberField
@@ -240,7 +243,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
                   label={t.storageClass}
                   {...bind("volumeSku")}
                   empty={image ? t.automatic : t.sameAsSource}
-                  options={catalogue.storageSkus.map((item) => [item.metadata.name, classLabel(item)] as const)}
+                  options={catalogue.storageSkus.map((item) => [item.metadata.name, classLabel(item, prices)] as const)}
                 />
               </div>
             )}
@@ -311,8 +314,8 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
         <Summary {...{ launch, image, bootGB, hasPassword, isWindows, isIgnition }} sku={selectedSku} hasDefaultGroup={catalogue.hasDefaultGroup} />
         <QuotaNote usage={catalogue.usage} wanted={otherUsage} />
         <Cost
-          price={sum(priceOf(selectedSku, "instance"), priceOf(diskClass, "gigabyte", image ? bootGB : 0))}
-          covers={t.instanceCostHint}
+          price={addressPrice ? sum(basePrice, addressPrice) : basePrice}
+          covers={addressPrice ? t.publicInstanceCostHint : t.instanceCostHint}
         />
         <ErrorNotice>{loginProblem ?? problem}</ErrorNotice>
         <Button

@@ -10,6 +10,7 @@ import { RequestButton } from "../../components/action-buttons";
 import { cliIn } from "../../components/commands";
 import type { Binding } from "../../components/field";
 import { t } from "../../locales/tenant";
+import { usePrices } from "../price";
 import { useUsage } from "../quota";
 import { Sizes, smallestFirst } from "./sizes";
 
@@ -39,6 +40,7 @@ export function Resize({ view, size }: { view: Instance; size: Sku | undefined }
 
 function SizeOptions({ tenant, now, value, onValue }: Binding & { tenant: string; now: string }) {
   const usage = useUsage(tenant);
+  const prices = usePrices();
   const skus = smallestFirst(useLoaded(() => listFirst<Sku>(skusOf("instances", { tenant })), [tenant]) ?? []);
   // The instance's current vCPUs, memory and GPUs are released, and it already counts towards the instance quota.
   const own = skus.find((item) => item.metadata.name === now)?.spec;
@@ -47,5 +49,5 @@ function SizeOptions({ tenant, now, value, onValue }: Binding & { tenant: string
     ...(usage.ramGB && { ramGB: { ...usage.ramGB, used: usage.ramGB.used - (own?.ram ?? 0) } }),
     ...(usage.gpus && { gpus: { ...usage.gpus, used: usage.gpus.used - (own?.gpu?.count ?? 0) } }),
   };
-  return <Sizes skus={skus} usage={amounts} value={value} onValue={onValue} />;
+  return <Sizes skus={skus} usage={amounts} prices={prices} value={value} onValue={onValue} />;
 }

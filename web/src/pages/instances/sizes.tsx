@@ -4,7 +4,7 @@ import type { Sku, Usages } from "../../api/resource";
 import type { Binding } from "../../components/field";
 import { plainSize } from "../../components/format";
 import { t } from "../../locales";
-import { rate } from "../price";
+import { rate, sizePrice, type Prices } from "../price";
 import { exceededQuota, remaining } from "../quota";
 
 const gpusOf = ({ spec }: Sku) => spec.gpu?.count ?? 0;
@@ -23,9 +23,10 @@ export const quotaExceededBy = (sku: Sku, usage: Usages) =>
 interface Props extends Binding {
   skus: readonly Sku[];
   usage: Usages;
+  prices: Prices;
 }
 
-export function Sizes({ skus, usage, value, onValue }: Props) {
+export function Sizes({ skus, usage, prices, value, onValue }: Props) {
   const [vcpus, memory] = [remaining(usage.vCPU), remaining(usage.ramGB)];
   const bounded = [vcpus < Infinity && `${vcpus} vCPU`, memory < Infinity && t.ofMemory(plainSize(memory))]
     .filter(Boolean)
@@ -37,7 +38,7 @@ export function Sizes({ skus, usage, value, onValue }: Props) {
       {skus.map((sku) => {
         const { name } = sku.metadata;
         const exceeded = quotaExceededBy(sku, usage);
-        const price = rate(sku, "instance");
+        const price = rate(sizePrice(prices, sku), "instance");
         return (
           <label key={name} class={exceeded && "off"}>
             <input

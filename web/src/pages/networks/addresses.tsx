@@ -20,6 +20,7 @@ import { DeleteButton } from "../../components/resource";
 import { ResourcePicker } from "../../components/resource-picker";
 import { t as routing } from "../../locales/routing";
 import { t } from "../../locales/tenant";
+import { PublicIpCost } from "../price";
 import { ProtectionButton } from "../protection";
 import { RemainingQuota } from "../quota";
 
@@ -72,6 +73,7 @@ function NewAddress({ tenant, workspace }: { tenant: string; workspace: string |
       <NameField value={name} onValue={setName} />
       <Select label={t.version} value={version} onValue={setVersion} options={["IPv4", "IPv6"]} />
       <RemainingQuota tenant={tenant} wanted={{ publicIps: 1 }} />
+      <PublicIpCost version={version} />
     </CreateButton>
   );
 }

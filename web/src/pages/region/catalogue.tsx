@@ -9,6 +9,7 @@ import { number, plainSize } from "../../components/format";
 import { ResourceTable } from "../../components/listing";
 import { t } from "../../locales/region";
 import { OwnImages } from "../images/list";
+import { usePrices } from "../price";
 import { defaultColumn } from "./default-sku";
 import { priceColumns } from "./prices";
 
@@ -22,6 +23,7 @@ const [INSTANCE_SKUS, STORAGE_SKUS, NETWORK_SKUS] = [
 
 export function Catalogue() {
   const { items, problem } = useWatch([INSTANCE_SKUS, STORAGE_SKUS, NETWORK_SKUS]);
+  const prices = usePrices();
   const below = <R,>(prefix: string) =>
     [...items].filter(([ref]) => ref.startsWith(`${prefix}/`)).map(([, view]) => view as unknown as R);
   const sizes = below<Sku>(INSTANCE_SKUS).sort((a, b) => a.spec.ram - b.spec.ram || a.spec.vCPU - b.spec.vCPU);
@@ -39,7 +41,7 @@ export function Catalogue() {
           { title: t.memory, cell: ({ spec }) => plainSize(spec.ram), number: true },
           { title: t.quotas.gpus, cell: ({ spec }) => spec.gpu && `${spec.gpu.count} × ${spec.gpu.model}`, wide: true },
           defaultColumn(),
-          ...priceColumns("instance"),
+          ...priceColumns("instance", prices),
         ]}
       />
       <h2>{t.storageClasses}</h2>
@@ -51,7 +53,7 @@ export function Catalogue() {
           { title: "IOPS", cell: ({ spec }) => number(spec.iops), number: true },
           { title: t.kind, cell: ({ spec }) => spec.type },
           defaultColumn(),
-          ...priceColumns("gigabyte"),
+          ...priceColumns("gigabyte", prices),
         ]}
       />
       <h2>{t.networkClasses}</h2>

@@ -2,33 +2,47 @@
 
 import { useState } from "preact/hooks";
 import { bodyOf } from "../../api/change";
-import type { AnySku } from "../../api/resource";
+import type { AnySku, Sku } from "../../api/resource";
 import { ChangeButton } from "../../components/action-buttons";
 import { actionsColumn } from "../../components/columns";
 import { TextField } from "../../components/field";
 import type { Column } from "../../components/listing";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/region";
-import { PRICE_KEYS, priceOf, rate, type Unit } from "../price";
+import { PRICE_KEYS, SKU_ITEMS, annotatedPrice, gpuPrice, priceOf, rate, type Prices, type Unit } from "../price";
 
-export const priceColumns = (unit: Unit): Column<AnySku>[] => [
-  {
-    title: t.price,
-    cell: (view) => rate(view, unit) ?? (view.annotations?.[PRICE_KEYS[unit]] ? <Badge tone="bad">{t.invalidPrice}</Badge> : "–"),
-    number: true,
-  },
-  actionsColumn((view) => (
-    <div class="row end">
-      <SetPrice view={view} unit={unit} />
-    </div>
-  )),
-];
+export function priceColumns(unit: Unit, prices: Prices): Column<AnySku>[] {
+  const inEffect = ({ metadata }: AnySku) => prices?.find(({ item, variant }) => item === SKU_ITEMS[unit] && variant === metadata.name);
+  /** Returns the name of the price list if it overrides the SKU's annotation. */
+  const overriddenBy = (view: AnySku) => (inEffect(view)?.namesVariant && inEffect(view)?.priceList) || undefined;
+  const cell = (view: AnySku) => {
+    const isInvalid = Boolean(view.annotations?.[PRICE_KEYS[unit]]) && !annotatedPrice(view, unit);
+    const price = rate(priceOf(prices, view, unit), unit);
+    const source = inEffect(view)?.priceList;
+    const gpus = unit === "instance" && rate(gpuPrice(prices, view as Sku), unit);
+    return (
+      <>
+        {price ?? (!isInvalid && "–")} {isInvalid && <Badge tone="bad">{t.invalidPrice}</Badge>}
+        {source && <small class="caption">{t.fromPriceList(source)}</small>}
+        {gpus && <small class="caption">{t.plusGpus(gpus)}</small>}
+      </>
+    );
+  };
+  return [
+    { title: t.price, cell, number: true },
+    actionsColumn((view) => (
+      <div class="row end">
+        <SetPrice view={view} unit={unit} overriddenBy={overriddenBy(view)} />
+      </div>
+    )),
+  ];
+}
 
-function SetPrice({ view, unit }: { view: AnySku; unit: Unit }) {
+function SetPrice({ view, unit, overriddenBy }: { view: AnySku; unit: Unit; overriddenBy: string | undefined }) {
   const [amount, setAmount] = useState("");
   const [currency, setCurrency] = useState("");
   const begin = () => {
-    const price = priceOf(view, unit);
+    const price = annotatedPrice(view, unit);
     setAmount(String(price?.amount ?? ""));
     setCurrency(price?.currency ?? "EUR");
   };
@@ -49,6 +63,7 @@ function SetPrice({ view, unit }: { view: AnySku; unit: Unit }) {
       edit={edit}
       terraform=""
     >
+      {overriddenBy && <p class="notice busy">{t.priceOverridden(overriddenBy)}</p>}
       <TextField
         label={t.priceLabels[unit]}
         pattern="\d{1,9}([.,]\d{1,6})?"

@@ -1,0 +1,67 @@
+// English UI text for prices and for the pages for costs.
+
+export const costs = {
+  // Prices
+  perMonth: (price: string) => `${price} per month`,
+  perGigabyteMonth: (price: string) => `${price} per GB per month`,
+
+  // Statements
+  month: "Month (UTC)",
+  groupBy: "Group by",
+  item: "Item",
+  label: (key: string) => `Label “${key}”`,
+  withoutLabel: "Without a value for this label",
+  withoutWorkspace: "Outside workspaces (images)",
+  billedItems: {
+    instance: "Running instances",
+    "stopped-instance": "Stopped instances",
+    gpu: "GPUs",
+    volume: "Volumes",
+    snapshot: "Snapshots",
+    backup: "Backups",
+    image: "Images",
+    "public-ip": "Public IPs",
+    "load-balancer": "Load balancers",
+    "nat-gateway": "NAT gateways",
+    "model-endpoint": "Model endpoints",
+  },
+  statementStates: { open: "Open", held: "Held", closed: "Closed" },
+  countedUntil: (time: string) => `Usage is counted up to ${time}. The forecast assumes that the resources stay as they are.`,
+  aboutToClose: "The month has ended, and its statement is about to be closed.",
+  heldForTenant:
+    "The month has ended, but its amounts can still change. Your provider has yet to decide whether to charge for a period in which usage could not be observed.",
+  heldForOperator: "The month has ended. Its statements are not final until you decide whether to charge for the unobserved periods.",
+  heldByEarlierMonth: "This month has no such period itself, but waits for an earlier month that has one.",
+  statementIsFinal: "The month is closed, so these amounts are final.",
+  costSoFar: "Cost so far",
+  cost: "Cost",
+  forecast: "Forecast",
+  monthForecast: "Forecast for the month",
+  breakdown: "Breakdown",
+  showAllRows: (count: string) => `Show all ${count} rows`,
+  tooManyGroups: (count: string) => `Only ${count} groups are listed. The total and the downloads include all usage.`,
+  unpricedItems: (items: string) => `Some usage of these items had no price, and is free: ${items}.`,
+  unobservedPeriods: "Usage could not be observed in these periods, because of a restore, a long outage or a jump of the clock:",
+  period: (from: string, to: string) => `From ${from} to ${to}`,
+  periodWaived: "free of charge",
+  periodCharged: "resources count as they were at its start",
+  notAnInvoice: "This statement is not an invoice, and includes no taxes.",
+  noCosts: "No costs in this month.",
+  noPricesForTenant: "Your provider has set no prices, so your resources cost nothing here.",
+  noPricesForOperator: "No prices are in effect, so all usage is free. Prices apply only from the moment you set them.",
+  priceSkus: "Set prices in the catalogue",
+  pricesGuide: "How to write a price list",
+  administratorsOnly: "Only the administrators of this tenant can see its costs.",
+  downloads: "Download",
+  downloadsHint: "The files have a line for each resource and price. FOCUS is the format of FinOps tools, and omits usage without a price.",
+
+  // Closing a month
+  closeMonth: "Close month",
+  closeMonthTitle: (month: string) => `Close ${month}`,
+  closeMonthWarning:
+    "This also closes all earlier months. Your decision applies to their unobserved periods too, and to all tenants.",
+  treatment: "Unobserved periods",
+  treatments: { charge: "Charge", waive: "Waive" },
+  treatmentHints: { charge: "Resources count as they were at the start of each period.", waive: "These periods are free." },
+  chooseTreatment: "Choose whether to charge or waive the unobserved periods.",
+};
