@@ -1,10 +1,12 @@
 //! Provider `rempart.billing`: what tenants owe for their usage, by the operator's prices. Rempart issues no invoices.
 
+mod budget;
 mod money;
 mod month;
 mod prices;
 mod statement;
 
+pub use budget::{BudgetSpec, BudgetStatus, CostChange, DEFAULT_WARNING_PERCENT};
 pub use money::Amount;
 pub use month::Month;
 pub use prices::{

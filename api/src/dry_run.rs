@@ -81,6 +81,9 @@ pub struct DryRunReport {
     /// The ids of the `warnings`, by position.
     #[serde(rename = "warningIds", skip_serializing_if = "Vec::is_empty", default)]
     pub warning_ids: Vec<Option<crate::message::MessageId>>,
+    /// The effect of the accepted writes on the monthly cost, by currency. Empty if there is none, or if the resources have no price.
+    #[serde(rename = "monthlyCost", skip_serializing_if = "Vec::is_empty", default)]
+    pub monthly_cost: Vec<crate::billing::CostChange>,
 }
 
 /// The predicted outcome of one request.

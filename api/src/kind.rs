@@ -396,6 +396,16 @@ kinds! {
         columns: [NAME, STATE, Text("VALID-FROM", "/spec/validFrom"), Text("CURRENCY", "/spec/currency"), Count("PRICES", "/spec/prices"), AGE],
         with: [short_name],
     }
+    Budget {
+        name: "budget", collection: "budgets", noun: "budget",
+        words: ["budget", "budgets"],
+        provider: Tenancy, scope: Tenant, metadata: GlobalTenant, since: 6, export: ForReview(55),
+        spec: billing::BudgetSpec, status: Some(billing::BudgetStatus),
+        quota: None, parts: No, deletion: Last, command: Some(185), menu: Some(Administration(30)),
+        columns: [NAME, STATE, Text("RATE", "/status/monthlyRate"), Text("AMOUNT", "/spec/amount"), Text("CURRENCY", "/spec/currency"),
+            Text("FOR-WORKSPACE", "/spec/forWorkspace"), Flag("ENFORCED", "/spec/enforced"), AGE, REASON],
+        with: [short_name],
+    }
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::billing::CostChange;
 use crate::cd::{AttachCd, EjectCd};
 use crate::inference::ApiKey;
 use crate::message::MessageId;
@@ -298,6 +299,9 @@ pub struct Plan {
     /// The ids of the `warnings`, by position.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub warning_ids: Vec<Option<MessageId>>,
+    /// The effect on the monthly cost, by currency. Empty if there is none, or if the resources have no price.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub monthly_cost: Vec<CostChange>,
 }
 
 impl Plan {

@@ -4,6 +4,7 @@ pub(crate) mod apply;
 pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod backup_schedule;
+pub(crate) mod budget;
 pub(crate) mod cd;
 pub(crate) mod certificate;
 pub(crate) mod change;

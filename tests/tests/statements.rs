@@ -1,4 +1,4 @@
-//! Tests statements through the CLI, from a price list to the exports.
+//! Tests statements and budgets through the CLI, from a price list to the exports.
 
 use rempart_api::billing::{Amount, Month, Statement, StatementLine};
 use rempart_api::client::Client;
@@ -16,7 +16,7 @@ async fn start(dir: &std::path::Path) -> (Cluster, Client, Client) {
     let [operator, alice] =
         ["operator", "alice"].map(|subject| cluster.client(1, subject).expect("a client"));
     let prices = json!([{ "item": "public-ip", "variant": "ipv4", "monthly": "900000000" }]);
-    let list = json!({ "spec": { "validFrom": "2020-01-01", "currency": "EUR", "provider": "Example", "prices": prices } });
+    let list = json!({ "spec": { "validFrom": "2020-01-01", "currency": "EUR", "providerName": "Example", "prices": prices } });
     operator.put(&Urn::global(Kind::PriceList, "all"), &list).await.expect("a price list");
     create_tenant(&operator).await;
     (cluster, operator, alice)
@@ -37,6 +37,34 @@ fn copy_record(cluster: &Cluster, count: u32) {
     query(&cluster.layout, 1, &sql).expect("copies");
 }
 
+/// Sets a budget that the one existing address uses up, and tries to create another.
+fn check_budget(cluster: &Cluster, dir: &std::path::Path) {
+    let run = |line: &str| {
+        let output = tenant_command(cluster, dir, line).output().expect("it runs");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        (output.status.success(), text)
+    };
+    let manifest = "metadata: {kind: public-ip, workspace: metered, name: second}\nspec: {version: IPv4}\n";
+    std::fs::write(dir.join("ip.yaml"), manifest).expect("written");
+    for (line, succeeds, expected) in [
+        ("budget set all --amount 9,50", false, "a whole number"),
+        ("budget set all --amount 5 --currency usd", false, "prices are in: EUR"),
+        ("budget set all --amount 900000000", true, "BudgetNearlyReached"),
+        ("apply -f ip.yaml --dry-run", true, "The monthly cost rises by 900000000.00 EUR."),
+        (
+            "apply -f ip.yaml --dry-run --atomic",
+            true,
+            "to 1800000000.00 EUR, which is above the 900000000.00 EUR of budget all",
+        ),
+        ("budget set all --enforce --for-workspace metered", true, "for workspace metered"),
+        ("apply -f ip.yaml", false, "adds 900000000.00 EUR a month"),
+        ("budget delete all --yes", true, ""),
+    ] {
+        let (has_succeeded, text) = run(line);
+        assert!(has_succeeded == succeeds && text.contains(expected), "{line}: {text}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn statement_and_its_exports_have_the_same_total() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -51,6 +79,7 @@ async fn statement_and_its_exports_have_the_same_total() {
     let address = usage::create_address(&operator, &alice).await;
     let running = alice.statement(Some("acme"), None, "workspace").await.expect("a statement");
     assert!(running.totals[0].forecast > running.totals[0].amount && running.groups[0].name == "metered");
+    check_budget(&cluster, dir.path());
     usage::delete_address(&alice, &address).await;
     let statement: Statement = serde_json::from_str(&rempart("statement show -o json")).expect("a statement");
     let total = statement.totals[0].amount;

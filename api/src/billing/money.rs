@@ -14,6 +14,17 @@ const MILLION: u128 = 1_000_000;
 pub struct Amount(pub u128);
 
 impl Amount {
+    /// Returns an amount without decimals.
+    pub fn whole(units: u32) -> Amount {
+        Amount(u128::from(units) * MILLION)
+    }
+
+    /// Returns the difference, or zero if `other` is larger.
+    #[must_use]
+    pub fn saturating_sub(self, other: Amount) -> Amount {
+        Amount(self.0.saturating_sub(other.0))
+    }
+
     /// Returns this amount times `numerator / denominator`, rounded half up. The product of the amount and the denominator must fit
     /// in 127 bits, but the numerator may be larger.
     #[must_use]

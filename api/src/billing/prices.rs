@@ -90,7 +90,7 @@ pub struct PriceListSpec {
     pub currency: String,
     /// The name of the provider in FOCUS exports, up to 128 characters; defaults to the name of the region.
     #[schemars(length(min = 1, max = 128))]
-    pub provider: Option<String>,
+    pub provider_name: Option<String>,
     /// The prices, 1..500. Usage without a price is free.
     #[schemars(length(min = 1, max = 500))]
     pub prices: Vec<ListedPrice>,
@@ -122,7 +122,7 @@ impl PriceListSpec {
         (price.amount().is_some() && is_currency(currency)).then(|| PriceListSpec {
             valid_from: "1970-01-01".to_owned(),
             currency: currency.to_owned(),
-            provider: None,
+            provider_name: None,
             prices: vec![price],
         })
     }

@@ -120,15 +120,20 @@ impl Client {
         &self,
         writes: &[(Urn, Value)],
     ) -> Result<(Vec<Option<Problem>>, Vec<String>), ClientError> {
-        let (DryRunReport { answers, warnings, .. }, mut problems) =
-            (self.verdicts(writes).await?, Vec::new());
-        for ((urn, body), verdict) in writes.iter().zip(answers) {
-            problems.push(match self.check_fields(urn, body).await {
-                Err(ClientError::Problem(problem)) => Some(*problem),
-                checked => checked.map(|()| verdict.problem)?,
-            });
+        let DryRunReport { answers, warnings, .. } = self.dry_run_report(writes).await?;
+        Ok((answers.into_iter().map(|verdict| verdict.problem).collect(), warnings))
+    }
+
+    /// Like [`Client::dry_run`], and returns the whole report, which includes the cost.
+    pub async fn dry_run_report(&self, writes: &[(Urn, Value)]) -> Result<DryRunReport, ClientError> {
+        let mut report = self.verdicts(writes).await?;
+        for ((urn, body), verdict) in writes.iter().zip(&mut report.answers) {
+            match self.check_fields(urn, body).await {
+                Err(ClientError::Problem(problem)) => verdict.problem = Some(*problem),
+                checked => checked?,
+            }
         }
-        Ok((problems, warnings))
+        Ok(report)
     }
 
     pub(super) async fn verdicts(&self, writes: &[(Urn, Value)]) -> Result<DryRunReport, ClientError> {
@@ -185,7 +190,8 @@ impl Client {
         url: &str,
         body: Option<Value>,
     ) -> Result<DryRunReport, ClientError> {
-        let DryRunReport { answers, warnings, warning_ids } = decode(status, url, body.clone())?;
+        let DryRunReport { answers, warnings, warning_ids, monthly_cost } =
+            decode(status, url, body.clone())?;
         let sent = body.unwrap_or_default();
         let coded = |(at, verdict): (usize, Verdict)| Verdict {
             problem: verdict.problem.map(|problem| self.coded(problem, &sent["answers"][at]["problem"])),
@@ -195,6 +201,7 @@ impl Client {
             answers: answers.into_iter().enumerate().map(coded).collect(),
             warnings,
             warning_ids,
+            monthly_cost,
         })
     }
 

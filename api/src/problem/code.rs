@@ -74,6 +74,8 @@ codes! {
     CannotMigrate = "cannot-migrate",
     /// The request affects instances on hosts whose agents must be upgraded first. Resources: some of those instances.
     AgentTooOld = "agent-too-old",
+    /// The request would raise the monthly rate above an enforced budget.
+    BudgetExceeded = "budget-exceeded",
 }
 
 impl ErrorCode {

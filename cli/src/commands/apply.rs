@@ -180,8 +180,11 @@ pub(crate) async fn run(session: &Session<'_>, apply: &Apply, documents: &[Docum
             vec![None; wanted.len()]
         } else {
             let writes: Vec<_> = wanted.iter().map(|one| (one.urn.clone(), one.body.clone())).collect();
-            let (problems, warnings) = dry_run_problems(session, &writes).await?;
-            warnings.iter().for_each(|warning| crate::plumbing::workflow::warn(session, warning));
+            let (problems, report) = dry_run_problems(session, &writes).await?;
+            report.warnings.iter().for_each(|warning| crate::plumbing::workflow::warn(session, warning));
+            if problems.iter().all(Option::is_none) {
+                crate::plumbing::workflow::note_cost(session, &report.monthly_cost);
+            }
             problems
         };
         return dry_run::run(session, apply.create_only, &wanted, problems).await;

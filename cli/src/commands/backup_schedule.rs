@@ -9,7 +9,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::args::Consent;
-use crate::commands::change::modify_if_different;
+use crate::commands::change::{merge_fields, modify_if_different};
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output;
@@ -146,16 +146,6 @@ impl Set {
     }
 }
 
-fn merge(spec: &mut Value, fields: &[(&str, Value)]) {
-    let Some(spec) = spec.as_object_mut() else { return };
-    for (field, value) in fields {
-        match value {
-            Value::Null => spec.remove(*field),
-            value => spec.insert((*field).to_owned(), value.clone()),
-        };
-    }
-}
-
 pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let Command::Set(set) = command;
     let schedule = session.urn(Kind::BackupSchedule, &set.name)?;
@@ -167,11 +157,11 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
         ));
     }
     let mut spec = existing.as_ref().map_or_else(|| json!(ScheduleSpec::default()), |view| view.spec.clone());
-    merge(&mut spec, &fields);
+    merge_fields(&mut spec, &fields);
     let body = json!({ "spec": spec });
     if existing.is_none() {
         let mut stated = json!({});
-        merge(&mut stated, &fields);
+        merge_fields(&mut stated, &fields);
         warn_of_default_retention(session, &schedule, &stated);
     }
     if set.dry_run.dry_run {
@@ -191,7 +181,7 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
         Some(_) => {
             let change = |body: &mut Value| {
                 let before = body["spec"].clone();
-                merge(&mut body["spec"], &fields);
+                merge_fields(&mut body["spec"], &fields);
                 Ok(if body["spec"] == before { "Nothing to change in" } else { "Updated" })
             };
             modify_if_different(session, &schedule, change).await?

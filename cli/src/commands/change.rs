@@ -147,6 +147,17 @@ pub(crate) async fn modify(
     read_and_write(session, urn, change, true).await.map(|((), view)| view)
 }
 
+/// Sets fields of a spec. Null removes a field.
+pub(crate) fn merge_fields(spec: &mut Value, fields: &[(&str, Value)]) {
+    let Some(spec) = spec.as_object_mut() else { return };
+    for (field, value) in fields {
+        match value {
+            Value::Null => spec.remove(*field),
+            value => spec.insert((*field).to_owned(), value.clone()),
+        };
+    }
+}
+
 /// Like [`modify`], but writes nothing if `change` leaves the resource as it is. Also returns the result of `change`.
 pub(crate) async fn modify_if_different<T>(
     session: &Session<'_>,

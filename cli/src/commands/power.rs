@@ -99,7 +99,18 @@ pub(crate) async fn run(session: &Session<'_>, action: &InstanceAction, power: &
         let word = if wanted == PowerState::On { "on" } else { "off" };
         session.screen.note(&format!("{} is {word}.", full_name(urn)));
     }
+    if wanted == PowerState::Off {
+        note_remaining_cost(session).await;
+    }
     show(session, &urns).await
+}
+
+/// Tells the user that stopping does not end the charges, if there are any prices.
+async fn note_remaining_cost(session: &Session<'_>) {
+    let client = session.client.clone().patient(std::time::Duration::ZERO);
+    if Box::pin(client.prices()).await.is_ok_and(|prices| !prices.items.is_empty()) {
+        session.screen.note("Stopped instances and their volumes are charged until you delete them. To see the prices: rempart prices");
+    }
 }
 
 /// Arguments of `upgrade-hardware`.

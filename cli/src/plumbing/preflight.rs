@@ -39,9 +39,10 @@ pub(crate) async fn check_writes(session: &Session<'_>, verb: &str, writes: &[(U
     }
 }
 
-/// Returns whether a load balancer can depend on a resource. For others, the server has no warnings that are worth a request.
+/// Returns whether a load balancer or a budget can depend on a resource. For others, the server has no warnings that are worth a request.
 fn can_have_warnings(urn: &Urn) -> bool {
-    matches!(urn.kind(), Kind::Instance | Kind::LoadBalancer | Kind::Certificate)
+    urn.kind() == Kind::Certificate
+        || rempart_api::billing::Item::of(urn.kind()).is_some()
         || urn.kind().info().provider == rempart_api::Provider::Network
 }
 

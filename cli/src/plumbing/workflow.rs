@@ -5,6 +5,7 @@
 
 mod refusal;
 
+use rempart_api::billing::CostChange;
 use rempart_api::workflow::{Change, ChangeAction, Mode, Plan, Workflow};
 use rempart_api::{ErrorCode, Kind, Urn};
 
@@ -158,7 +159,14 @@ pub(crate) fn print_plan(session: &Session<'_>, plan: &Plan) -> Result<()> {
         return Ok(());
     }
     let rows: Vec<_> = plan.changes.iter().map(row).collect();
-    session.screen.print(&table::render(session.screen, &["ACTION", "KIND", "NAME", "REASON"], &rows))
+    session.screen.print(&table::render(session.screen, &["ACTION", "KIND", "NAME", "REASON"], &rows))?;
+    note_cost(session, &plan.monthly_cost);
+    Ok(())
+}
+
+/// Notes the effect of a dry run on the monthly cost.
+pub(crate) fn note_cost(session: &Session<'_>, changes: &[CostChange]) {
+    changes.iter().for_each(|change| session.screen.note(&sanitise(&change.to_string())));
 }
 
 /// Prints the plans of several workflows as one, which has no id.
@@ -171,6 +179,7 @@ pub(crate) fn print_plans(session: &Session<'_>, pending: &[PendingWorkflow]) ->
         all.changes.extend_from_slice(&one.plan.changes);
         all.warnings.extend_from_slice(&one.plan.warnings);
     }
+    all.monthly_cost = CostChange::total(pending.iter().flat_map(|one| &one.plan.monthly_cost));
     print_plan(session, &all)
 }
 

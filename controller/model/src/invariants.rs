@@ -61,6 +61,7 @@ impl State {
         assert_eq!(rebuilt.migrations, self.migrations, "index of unfinished migrations");
         assert_eq!(rebuilt.composites, self.composites, "index of composite resources");
         assert_eq!(rebuilt.usage, self.usage, "sums of tenants and workspaces");
+        assert_eq!(rebuilt.commitments, self.commitments, "commitments of tenants and workspaces");
         assert_eq!(rebuilt.claims, self.claims, "claims of addresses");
         assert_eq!(rebuilt.lookups, self.lookups, "lookups");
         assert_eq!(rebuilt.subnets, self.subnets, "index of subnets by name");

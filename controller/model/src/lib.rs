@@ -102,6 +102,7 @@ pub use self::core::version::ClusterVersion;
 pub use self::iam::users::{INVITATION_LIFETIME_MS, SecretKind};
 pub use apply::ApplyResult;
 pub use billing::rating::Rater;
+pub use billing::spending::Spending;
 pub use billing::summary::{Grouping, Summary};
 pub use billing::tariff::Tariff;
 pub use cluster::restore::{ResumeBlockers, is_epoch_of_a_move};

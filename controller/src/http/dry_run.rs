@@ -77,7 +77,7 @@ pub(super) async fn answer_writes(context: RequestContext, request: HttpRequest)
         tokio::task::consume_budget().await;
     }
     let mut report = DryRunReport::default();
-    report.answers = answers;
+    (report.answers, report.monthly_cost) = (answers, run.monthly_cost());
     report.warnings = run.warnings(&caller).into_iter().map(|warning| ids.text(warning)).collect();
     Ok(axum::Json(ids.attach(report)).into_response())
 }

@@ -1,7 +1,8 @@
 //! Dry runs: a sequence of writes on a throw-away copy of the State, validated like real writes but never visible.
 
 use rempart_api::Urn;
-use rempart_model::{Message, State};
+use rempart_api::billing::CostChange;
+use rempart_model::{Message, Spending, State};
 
 use super::call::{Call, Request};
 use super::{Caller, Service, ServiceError, authorise};
@@ -63,6 +64,16 @@ impl DryRun {
         let mut warnings = self.state.balancer_warnings(&self.before, self.written.iter(), &caller.subject);
         let specs = self.written.iter().filter_map(|urn| Some(&self.state.get(urn)?.spec));
         warnings.extend(self.service.warn_of_missing_authority(specs));
+        warnings.extend(self.spending().warnings());
         warnings
+    }
+
+    /// Returns the effect of the accepted writes on the monthly cost.
+    pub fn monthly_cost(&self) -> Vec<CostChange> {
+        self.spending().cost()
+    }
+
+    fn spending(&self) -> Spending<'_> {
+        Spending::new(&self.before, &self.state, &self.written, self.state.core().clock)
     }
 }

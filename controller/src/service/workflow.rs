@@ -86,7 +86,7 @@ impl Service {
         if matches!(mode, Mode::Confirmed(id) if *id != plan.id) {
             return Err(Refusal::plan_changed().into());
         }
-        plan.changes = planned.changes;
+        (plan.changes, plan.monthly_cost) = (planned.changes, planned.monthly_cost);
         let puts = planned.batch.iter().flat_map(|batch| &batch.steps).filter_map(|step| match step {
             BatchStep::Put(put) | BatchStep::Create { put, .. } => Some(put),
             _ => None,

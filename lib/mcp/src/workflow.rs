@@ -142,6 +142,7 @@ pub(crate) fn describe(urn: &Urn, workflow: &Workflow, dry_run: &api::Plan) -> S
     } else if dry_run.resources(ChangeAction::Delete).next().is_some() {
         text.push_str("\nDeletions cannot be undone.");
     }
+    text.extend(dry_run.monthly_cost.iter().map(|change| format!("\n{change}")));
     text + &warnings(&dry_run.warnings)
 }
 

@@ -132,13 +132,16 @@ impl Lifecycle<'_> {
             || self.resource.spec.iter().filter(is_sent).any(|one| differs(&one.name, &one.kind))
     }
 
-    /// Starts the resize. Repeats the request while it needs capacity or quota that another resource of this apply may release.
+    /// Starts the resize. Repeats the request while it needs capacity, quota or budget that another resource of this apply may release.
     async fn request_resize(&self, urn: &Urn, planned: &Object, run: &Run) -> Result<(), Vec<Diagnostic>> {
         let workflow = resize::workflow(urn, planned)?;
         let mut retry =
             RetrySchedule::new(&run.operations, self.stopping.clone(), timeout(planned, "update"));
         while let Err(failure) = self.client.workflow(urn, &workflow, &Mode::Run).await {
-            let may_pass = matches!(failure.code(), Some(ErrorCode::NoCapacity | ErrorCode::QuotaExceeded));
+            let may_pass = matches!(
+                failure.code(),
+                Some(ErrorCode::NoCapacity | ErrorCode::QuotaExceeded | ErrorCode::BudgetExceeded)
+            );
             if !may_pass || !retry.wait(false).await {
                 return Err(resize::refusal(self.resource, urn, &failure));
             }

@@ -29,6 +29,7 @@ pub(super) const TENANT_PAGES: &[&str] = &[
     "/t/acme/members",
     "/t/acme/activity",
     "/t/acme/costs",
+    "/t/acme/budgets",
     "/account",
     "/login",
 ];

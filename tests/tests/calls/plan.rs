@@ -116,7 +116,7 @@ pub(crate) fn rare_calls() -> Vec<Call> {
 
 /// Returns the final calls: rewrites every resource unchanged, deletes it (dependents first), and then reads one name of each kind.
 pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
-    const ORDER: [Kind; 37] = [
+    const ORDER: [Kind; 38] = [
         Kind::ModelEndpoint,
         Kind::LoadBalancer,
         Kind::NatGateway,
@@ -137,6 +137,7 @@ pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
         Kind::Network,
         Kind::BlockStorage,
         Kind::WorkspaceQuota,
+        Kind::Budget,
         Kind::Workspace,
         Kind::RoleAssignment,
         Kind::Role,
@@ -212,11 +213,12 @@ fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
         (2, Kind::NetworkSku),
         (1, Kind::Image),
     ];
-    const TENANT_KINDS: [(usize, Kind); 27] = [
+    const TENANT_KINDS: [(usize, Kind); 28] = [
         (2, Kind::Role),
         (4, Kind::RoleAssignment),
         (3, Kind::Workspace),
         (2, Kind::WorkspaceQuota),
+        (2, Kind::Budget),
         (2, Kind::ServiceAccount),
         (2, Kind::SshKey),
         (9, Kind::Instance),
@@ -278,7 +280,7 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         Kind::AddressPool => &["a1", "a2"],
         // There is no host that could take a snapshot or backup.
         Kind::Snapshot | Kind::Backup | Kind::BackupSchedule | Kind::BackupBucket => &["k0"],
-        Kind::BackupTarget | Kind::Model | Kind::ProviderNetwork | Kind::PriceList => &["b0"],
+        Kind::BackupTarget | Kind::Model | Kind::ProviderNetwork | Kind::PriceList | Kind::Budget => &["b0"],
         // No model gets its file.
         Kind::ModelEndpoint => &["e0"],
         Kind::LoadBalancer | Kind::Certificate | Kind::NatGateway => &["l0"],

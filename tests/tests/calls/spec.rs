@@ -15,6 +15,9 @@ pub(crate) fn generate(rng: &mut SeededRng, urn: &Urn, key: &str) -> Value {
         Kind::Region => json!({}),
         Kind::Tenant => tenant(rng, urn.name()),
         Kind::WorkspaceQuota => json!({ "quota": quota(rng) }),
+        Kind::Budget => {
+            json!({ "amount": rng.below(3), "currency": rng.pick(&["EUR", "EUR", "EUR", "eur"]) })
+        }
         Kind::Workspace => json!({}),
         Kind::InstanceSku => json!({ "vCPU": 1 + rng.below(4), "ram": 1 + rng.below(4) }),
         Kind::StorageSku => {

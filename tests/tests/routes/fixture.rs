@@ -187,6 +187,7 @@ fn sample_resources() -> Vec<(Urn, Value)> {
         (Urn::global(Kind::TokenRevocation, ITEM), json!({ "subject": "zed" })),
         (tenant(Kind::Workspace, "ws"), json!({})),
         (tenant(Kind::WorkspaceQuota, "ws"), json!({ "quota": {} })),
+        (tenant(Kind::Budget, ITEM), json!({ "amount": 100, "currency": "EUR" })),
         (tenant(Kind::ServiceAccount, ITEM), json!({ "keys": [] })),
         (tenant(Kind::SshKey, ITEM), json!({ "publicKey": public_key })),
         (tenant(Kind::Role, ITEM), json!({ "permissions": [permission] })),

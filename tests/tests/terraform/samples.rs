@@ -72,7 +72,7 @@ pub(crate) fn samples() -> Vec<Sample> {
             Urn::global(Kind::PriceList, "item"),
             json!({ "validFrom": "2027-01-01", "currency": "EUR", "prices": [{ "item": "gpu", "monthly": "1" }] }),
             json!({
-                "validFrom": "2027-02-01", "currency": "CHF", "provider": "Example",
+                "validFrom": "2027-02-01", "currency": "CHF", "providerName": "Example",
                 "prices": [{ "item": "instance", "variant": "dxs", "monthly": "4.5" }],
             }),
         ),
@@ -105,6 +105,11 @@ pub(crate) fn samples() -> Vec<Sample> {
         ),
         sample(tenant(Kind::Workspace, "w"), json!({}), json!({})),
         sample(tenant(Kind::WorkspaceQuota, "w"), json!({}), json!({ "quota": quota })),
+        sample(
+            tenant(Kind::Budget, "item"),
+            json!({ "amount": 100, "currency": "EUR" }),
+            json!({ "amount": 1_000_000, "currency": "CHF", "forWorkspace": "w", "enforced": true, "warnAtPercent": 90 }),
+        ),
         sample(tenant(Kind::ServiceAccount, "item"), json!({}), json!({ "keys": [key] })),
         sample(
             tenant(Kind::SshKey, "item"),

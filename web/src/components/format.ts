@@ -27,6 +27,15 @@ export const dateTime = (at: string) => new Date(at).toLocaleString(locale, { da
 
 export const number = (value: number) => value.toLocaleString(locale);
 
+/**
+ * Formats an amount. A decimal string is never converted to a floating-point number. By default, only amounts below one cent get
+ * more digits, instead of being rounded to zero.
+ */
+export const money = (amount: number | string, currency: string, isExact = Number(amount) < 0.01) =>
+  new Intl.NumberFormat(locale, { style: "currency", currency, ...(isExact && { maximumFractionDigits: 6 }) }).format(
+    amount as number | Intl.StringNumericLiteral,
+  );
+
 /** Formats a size in MiB with a suitable unit. */
 export function mebibytes(value: number): string {
   const [amount, unit] =

@@ -13,6 +13,7 @@ import { kindLabel } from "../locales/kinds";
 import { ErrorNotice } from "./button";
 import { cliIn, type Snippets } from "./commands";
 import { DialogButton, errorMessage, type DialogButtonProps } from "./dialog";
+import { money } from "./format";
 import { deletionBlocker } from "./resource";
 import { Warnings } from "./warnings";
 
@@ -114,6 +115,11 @@ export function WorkflowButton({
     >
       {children}
       {renderPlan(preview)}
+      {plan?.monthlyCost?.map(({ currency, increase, decrease }) => (
+        <p key={currency} role="status">
+          <b>{Number(increase) ? t.costsMore(money(increase, currency)) : t.costsLess(money(decrease, currency))}</b>
+        </p>
+      ))}
       <Warnings warnings={plan?.warnings} />
       <ErrorNotice>{problem}</ErrorNotice>
     </DialogButton>

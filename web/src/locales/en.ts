@@ -181,6 +181,8 @@ export const en = {
   failoverPriority: "Failover priority",
   failoverPriorities: { default: "default", high: "high", normal: "normal", low: "low", off: "off" },
   plannedChanges: "Planned changes",
+  costsMore: (amount: string) => `Adds ${amount} per month`,
+  costsLess: (amount: string) => `Saves ${amount} per month`,
   planActions: {
     create: "Will be created",
     update: "Will be changed",

@@ -186,6 +186,8 @@ export const fr: typeof en = {
   failoverPriority: "Priorité de basculement",
   failoverPriorities: { default: "par défaut", high: "haute", normal: "normale", low: "basse", off: "aucun basculement" },
   plannedChanges: "Modifications prévues",
+  costsMore: (amount) => `${amount} de plus par mois`,
+  costsLess: (amount) => `${amount} de moins par mois`,
   planActions: {
     create: "À créer",
     update: "À modifier",

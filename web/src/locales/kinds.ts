@@ -55,6 +55,7 @@ const ENTRIES: { [K in Kind]: KindEntry<K> } = {
     text: () => import("./provider-networks"),
   },
   "price-list": { en: ["price list", "Price lists"], fr: ["grille tarifaire", "Grilles tarifaires", "f"] },
+  budget: { en: ["budget", "Budgets"], fr: ["budget", "Budgets", "m"], icon: "tag", text: () => import("./budgets") },
   model: { en: ["model", "Models"], fr: ["modèle", "Modèles", "m"] },
   "model-endpoint": {
     en: ["model endpoint", "Model endpoints"],

@@ -42,6 +42,7 @@ const TABLE = {
   "network-load-balancer": { list: balancers("Balancers"), detail: balancers("BalancerDetail") },
   certificate: { list: balancers("Certificates"), detail: balancers("CertificateDetail") },
   "ssh-key": { list: tenant("SshKeys"), detail: null },
+  budget: { create: tenant("CreateBudget"), panels: tenant("BudgetPanels") },
   host: { list: region("Hosts"), detail: region("HostDetail") },
   "provider-network": { panels: region("ProviderNetworkPanels") },
   migration: { list: region("Migrations"), detail: null },

@@ -4,7 +4,7 @@ import { get } from "../api/call";
 import { useLoaded } from "../api/poll";
 import type { AnySku, CurrentPrice, CurrentPrices, Sku } from "../api/resource";
 import { useTick } from "../api/tick";
-import { locale } from "../locales";
+import { money } from "../components/format";
 import { t } from "../locales/costs";
 
 export const BILLING = "/providers/rempart.billing/v1";
@@ -81,15 +81,6 @@ export const publicIpPrice = (prices: Prices, version = "IPv4") => listedPrice(p
 export const sum = (a: Price | undefined, b: Price | undefined): Price | undefined =>
   a && a.currency === b?.currency ? { ...a, amount: a.amount + b.amount } : undefined;
 
-/**
- * Formats an amount. A decimal string is never converted to a floating-point number. By default, only amounts below one cent get
- * more digits, instead of being rounded to zero.
- */
-export const money = (amount: number | string, currency: string, isExact = Number(amount) < 0.01) =>
-  new Intl.NumberFormat(locale, { style: "currency", currency, ...(isExact && { maximumFractionDigits: 6 }) }).format(
-    amount as number | Intl.StringNumericLiteral,
-  );
-
 /** Formats a unit price. */
 export const rate = (price: Price | undefined, unit: Unit) =>
   price && (unit === "instance" ? t.perMonth : t.perGigabyteMonth)(money(price.amount, price.currency, true));
@@ -107,3 +98,6 @@ export function Cost({ price, covers }: { price: Price | undefined; covers?: str
 
 /** Shows the cost of a new public IP. */
 export const PublicIpCost = ({ version }: { version: string }) => <Cost price={publicIpPrice(usePrices(), version)} />;
+
+/** Says that stopping an instance does not end its charges, if there are any prices. */
+export const StoppedCost = () => (usePrices()?.length ? <p class="note">{t.stoppedCost}</p> : null);

@@ -46,6 +46,7 @@ own_verbs! {
     Snapshot: snapshot,
     Backup: backup,
     BackupSchedule: backup_schedule,
+    Budget: budget,
     Nic: nic.about("Manage network interfaces"),
     NatGateway: nat_gateway.visible_alias("nat"),
     LoadBalancer: load_balancer.visible_alias("lb"),

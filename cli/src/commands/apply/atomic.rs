@@ -51,6 +51,7 @@ pub(super) async fn check(
     let response = session.client.batch(&batch(wanted, create_only), &Mode::DryRun).await;
     let plan = response.map_err(|error| refusal(session, documents, wanted, &error))?;
     plan.warnings.iter().for_each(|warning| warn(session, warning));
+    crate::plumbing::workflow::note_cost(session, &plan.monthly_cost);
     Ok(())
 }
 

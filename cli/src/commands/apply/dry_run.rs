@@ -1,7 +1,7 @@
 //! `apply --dry-run`: shows which resources would be created, changed or refused. Nothing is written.
 
 use rempart_api::difference::changes;
-use rempart_api::dry_run::MAX_WRITES;
+use rempart_api::dry_run::{DryRunReport, MAX_WRITES};
 use rempart_api::settings::{self, KEEP_OMITTED};
 use rempart_api::{Problem, ResourceView, Urn};
 use serde_json::{Value, json};
@@ -102,21 +102,21 @@ fn conflict_reason(existing: &ResourceView, one: &DesiredResource, create_only: 
     Some(why.to_owned())
 }
 
-/// Dry-runs `writes`, and returns the problem for each, or `None` if it would be accepted, with the warnings about them all.
-/// An older server reports neither.
+/// Dry-runs `writes`, and returns the problem for each, or `None` if it would be accepted, with the rest of the report: the
+/// warnings about them all, and their cost. An older server reports nothing.
 pub(crate) async fn dry_run_problems(
     session: &Session<'_>,
     writes: &[(Urn, Value)],
-) -> Result<(Vec<Option<Problem>>, Vec<String>)> {
-    let unknown = (vec![None; writes.len()], Vec::new());
+) -> Result<(Vec<Option<Problem>>, DryRunReport)> {
+    let unknown = (vec![None; writes.len()], DryRunReport::default());
     if writes.len() > MAX_WRITES {
         session
             .screen
             .note(&format!("Server-side validation was skipped: it is limited to {MAX_WRITES} resources"));
         return Ok(unknown);
     }
-    match session.client.dry_run_with_warnings(writes).await {
-        Ok(report) => Ok(report),
+    match session.client.dry_run_report(writes).await {
+        Ok(mut report) => Ok((report.answers.drain(..).map(|verdict| verdict.problem).collect(), report)),
         Err(error) if error.status() == Some(404) => Ok(unknown),
         Err(error) => Err(session.failure("try", &writes[0].0, &error)),
     }

@@ -32,12 +32,13 @@ impl Plans {
         };
         let Some(plan) = plan else { return Ok(description) };
         if let Some(body) = plan.put_body() {
-            let (problems, caveats) =
+            let (problems, report) =
                 apply::dry_run_problems(session, &[(plan.urn.clone(), body.clone())]).await?;
             if let [Some(problem)] = &problems[..] {
                 return Err(Failure::usage(format!("{name} would be refused: {}", problem.detail)));
             }
-            description += &warnings(&caveats);
+            description.extend(report.monthly_cost.iter().map(|change| format!("\n{change}")));
+            description += &warnings(&report.warnings);
         }
         let id = uuid::Uuid::new_v4().simple().to_string();
         let mut plans = self.0.lock();

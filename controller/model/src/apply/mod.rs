@@ -20,6 +20,7 @@ use std::sync::Arc;
 use rempart_api::region::RegionSpec;
 use rempart_api::{Kind, Urn};
 
+use crate::billing::spending::Spending;
 use crate::core::answer::{Answer, Outcome, RecordedAnswer};
 use crate::core::command::network::NetworkCommand;
 use crate::core::command::sessions::SessionCommand;
@@ -165,8 +166,11 @@ impl Tx {
             Command::Batch(batch) => state.sums_of_steps(&batch.steps),
             _ => Vec::new(),
         };
-        // The comparison with the earlier state needs complete indexes, and is needed only during an upgrade.
-        let before = (state.gates_agents() && envelope.command.may_need_features()).then(|| state.clone());
+        let gates_agents = state.gates_agents() && envelope.command.may_need_features();
+        let has_budget = envelope.command.is_spending()
+            && usage_before.iter().any(|(owner, _)| state.enforces_budget(owner));
+        // A comparison with the earlier state needs complete indexes, and makes each write copy a part of them.
+        let before = (gates_agents || has_budget).then(|| state.clone());
         let mut tx = Tx {
             // The control plane's own entries have no trace, nor do entries that predate this field. Replaying an old log therefore
             // still yields the same state.
@@ -182,8 +186,15 @@ impl Tx {
             outcome = Err(refusal);
         }
         if let Some(before) = before {
-            outcome =
-                outcome.and_then(|answer| tx.state.check_agents(&before, tx.written.keys()).map(|()| answer));
+            outcome = outcome.and_then(|answer| {
+                if has_budget {
+                    Spending::new(&before, &tx.state, tx.written.keys(), now).check_budgets()?;
+                }
+                if gates_agents {
+                    tx.state.check_agents(&before, tx.written.keys())?;
+                }
+                Ok(answer)
+            });
         }
         (tx, outcome)
     }

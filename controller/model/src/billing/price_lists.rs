@@ -22,13 +22,8 @@ impl SpecRules for PriceListSpec {
         if self.start().is_none() {
             faults.add("/spec/validFrom", message!("price.date", "must be a date such as 2027-02-01"));
         }
-        if !is_currency(&self.currency) {
-            faults.add(
-                "/spec/currency",
-                message!("price.currency", "must be a code of three capital letters, such as EUR"),
-            );
-        }
-        self.provider.iter().for_each(|name| check_text(faults, "/spec/provider", name, 128));
+        check_currency(faults, &self.currency);
+        self.provider_name.iter().for_each(|name| check_text(faults, "/spec/providerName", name, 128));
         check_count(faults, "/spec/prices", self.prices.len(), 1, MAX_PRICES);
         let mut priced = BTreeSet::new();
         for (position, price) in self.prices.iter().enumerate().take(MAX_PRICES) {
@@ -61,6 +56,15 @@ impl SpecRules for PriceListSpec {
 
     fn meters(&self, _state: &State, _object: &Object) -> Option<Meters> {
         Some(Meters { prices: Some(Arc::new(self.clone())), ..Meters::default() })
+    }
+}
+
+pub(super) fn check_currency(faults: &mut Vec<FieldError>, currency: &str) {
+    if !is_currency(currency) {
+        faults.add(
+            "/spec/currency",
+            message!("price.currency", "must be a code of three capital letters, such as EUR"),
+        );
     }
 }
 

@@ -4,10 +4,9 @@
 //! Closed statements are computed again whenever they are read, so these rules must never change for existing data.
 
 use rempart_api::Timestamp;
-use rempart_api::billing::{GPU, Item, Month, STOPPED_INSTANCE, StatementLine};
+use rempart_api::billing::{Item, Month, StatementLine};
 
 use super::tariff::{Price, Tariff};
-use crate::core::object::Meters;
 use crate::core::tx::metering::UsageRecord;
 
 const BILLION: u128 = 1_000_000_000;
@@ -36,18 +35,6 @@ struct Tally {
     quantity: u128,
 }
 
-/// Returns the items that a record uses, each with its variant and its number of pieces or bytes.
-fn items_of(record: &UsageRecord) -> impl Iterator<Item = (&'static Item, Option<&str>, u64)> {
-    let Meters { sku, gpus, running, storage_bytes, backup_target, ipv6, .. } = &record.meters;
-    let item =
-        if *running == Some(false) { Item::named(STOPPED_INSTANCE) } else { Item::of(record.urn.kind()) };
-    let ip_version = ipv6.map(|is_ipv6| if is_ipv6 { "ipv6" } else { "ipv4" });
-    let variant = sku.as_ref().map(|sku| sku.name()).or(backup_target.as_deref()).or(ip_version);
-    let own = item.map(|item| (item, variant, storage_bytes.unwrap_or(1)));
-    let gpus = Item::named(GPU).zip(gpus.as_deref());
-    own.into_iter().chain(gpus.map(|(item, gpus)| (item, Some(gpus.model.as_str()), gpus.count.into())))
-}
-
 fn milliseconds(from: Timestamp, to: Timestamp) -> u128 {
     u128::try_from(to.unix_ms() - from.unix_ms()).unwrap_or(0)
 }
@@ -73,7 +60,7 @@ impl Rater {
         if !is_same_resource {
             self.line_count = 0;
         }
-        for (item, variant, count) in items_of(record) {
+        for (item, variant, count) in record.meters.items(record.urn.kind()) {
             for period in self.tariff.periods(item.name, variant) {
                 let (from, to) = (from.max(period.from), to.min(period.to));
                 if from >= to {

@@ -14,7 +14,7 @@ use crate::core::state::{SHARED_TENANT, State};
 use crate::core::tx::metering::UsageRecord;
 
 /// The kinds of the SKUs that can have a price, with their items.
-const PRICED_SKUS: [(Kind, &str); 2] = [(Kind::InstanceSku, INSTANCE), (Kind::StorageSku, VOLUME)];
+pub(super) const PRICED_SKUS: [(Kind, &str); 2] = [(Kind::InstanceSku, INSTANCE), (Kind::StorageSku, VOLUME)];
 
 /// A monthly price.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,7 +74,7 @@ impl Tariff {
 
     /// Returns the provider's name in the price list that applies at `moment`.
     pub fn provider(&self, moment: Timestamp) -> Option<&str> {
-        self.list_at(moment)?.list.provider.as_deref()
+        self.list_at(moment)?.list.provider_name.as_deref()
     }
 
     fn sources_at(&self, moment: Timestamp) -> impl Iterator<Item = &PriceSource> {
@@ -112,6 +112,16 @@ impl Tariff {
         entry.or_else(|| (item == STOPPED_INSTANCE).then(|| self.entry_at(moment, INSTANCE, variant))?)
     }
 
+    pub(super) fn price_at(&self, moment: Timestamp, item: &str, variant: Option<&str>) -> Option<Price> {
+        let (source, price) = self.entry_at(moment, item, variant)?;
+        Some(Price { monthly: price.amount()?, currency: source.list.currency.clone() })
+    }
+
+    /// Returns the currencies of all present and announced prices.
+    pub(super) fn currencies(&self) -> BTreeSet<&str> {
+        self.sources.iter().map(|source| source.list.currency.as_str()).collect()
+    }
+
     /// Returns the periods of an item in order. They leave out the waived ones.
     pub(super) fn periods(&mut self, item: &'static str, variant: Option<&str>) -> &[PricePeriod] {
         let key = (item, variant.map(str::to_owned));
@@ -131,9 +141,7 @@ impl Tariff {
             if self.waived.iter().any(|(start, end)| (*start..*end).contains(&from)) {
                 continue;
             }
-            let price = self.entry_at(from, item, variant).and_then(|(source, price)| {
-                Some(Price { monthly: price.amount()?, currency: source.list.currency.clone() })
-            });
+            let price = self.price_at(from, item, variant);
             match periods.last_mut() {
                 Some(last) if last.to == from && last.price == price => last.to = to,
                 _ => periods.push(PricePeriod { from, to, price }),

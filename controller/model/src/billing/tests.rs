@@ -9,6 +9,7 @@ use crate::core::refusal::RefusalClass::{Conflict, Invalid};
 use crate::fixture::*;
 use crate::{Grouping, Outcome, Rater, Summary, Tariff, UsageRecord};
 
+mod budgets;
 mod random;
 
 const HOUR_MS: i64 = 3_600_000;

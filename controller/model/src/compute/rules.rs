@@ -153,6 +153,14 @@ impl SpecRules for InstanceSpec {
         })
     }
 
+    fn commitment(&self, state: &State, object: &Object) -> Option<Meters> {
+        Some(Meters {
+            sku: self.sku_ref.resolve(Kind::InstanceSku, &object.urn, &state.core.region).ok(),
+            gpus: state.required_gpus(object).map(Box::new),
+            ..Meters::default()
+        })
+    }
+
     fn own_status(&self, object: &Object, fields: &mut StatusFields) {
         let Detail::Instance(instance) = &object.detail else { return };
         fields.set("powerState", instance.power_state);

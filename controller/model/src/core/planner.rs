@@ -9,6 +9,7 @@ mod parts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use rempart_api::billing::CostChange;
 use rempart_api::hardware::{HardwareProfile, PROFILE, has_watchdog};
 use rempart_api::workflow::{Change, ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION};
 use rempart_api::{ErrorCode, Timestamp, Urn};
@@ -96,6 +97,8 @@ pub struct Planned {
     pub changes: Vec<Change>,
     /// Deviations from the request.
     pub warnings: Vec<Message>,
+    /// The effect on the monthly rate.
+    pub monthly_cost: Vec<CostChange>,
 }
 
 impl<'a> Planner<'a> {

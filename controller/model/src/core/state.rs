@@ -5,6 +5,7 @@
 
 mod catalogue;
 pub(crate) mod claims;
+pub(crate) mod commitments;
 mod index;
 mod lookups;
 mod multi_index;
@@ -32,6 +33,7 @@ use super::spec::{Link, LinkStrength};
 use super::version::ClusterVersion;
 use catalogue::Catalogue;
 use claims::Claims;
+use commitments::ItemVariant;
 use lookups::Lookups;
 use permissions::Permissions;
 use restore::RestoreState;
@@ -150,6 +152,8 @@ pub struct State {
     pub(crate) permissions: OrdMap<Urn, Arc<Permissions>>,
     /// Resource usage of each tenant and workspace.
     pub(crate) usage: OrdMap<Urn, UsageSums>,
+    /// The pieces or bytes of each billable item that a tenant or workspace has asked for.
+    pub(crate) commitments: OrdMap<(Urn, ItemVariant), u128>,
     /// See [`State::capacity_changed`].
     pub(crate) capacity_changed: u64,
     pub(crate) children: OrdMap<Urn, ChildCounts>,

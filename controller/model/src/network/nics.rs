@@ -111,9 +111,8 @@ impl SpecRules for PublicIpSpec {
         Ok(put.activate(tx, object))
     }
 
-    fn meters(&self, _state: &State, object: &Object) -> Option<Meters> {
-        let Detail::PublicIp(public) = &object.detail else { return None };
-        Some(Meters { ipv6: Some(public.address.is_ipv6()), ..Meters::default() })
+    fn meters(&self, _state: &State, _object: &Object) -> Option<Meters> {
+        Some(Meters { ipv6: Some(self.version == rempart_api::network::IpVersion::V6), ..Meters::default() })
     }
 
     fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {

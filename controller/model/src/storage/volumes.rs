@@ -81,6 +81,14 @@ impl SpecRules for BlockStorageSpec {
         })
     }
 
+    fn commitment(&self, state: &State, object: &Object) -> Option<Meters> {
+        let is_lost = matches!(&object.detail, Detail::Volume(volume) if volume.gone);
+        (!is_lost).then(|| Meters {
+            sku: self.sku_ref.resolve(Kind::StorageSku, &object.urn, &state.core.region).ok(),
+            ..Meters::of_storage(u64::from(self.size_gb) << 30)
+        })
+    }
+
     fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
         let instance = state.referrers(&object.urn).find(|user| user.urn.kind() == Kind::Instance);
         fields.set_some("attachedTo", instance.map(|instance| Reference::to_urn(&instance.urn)));

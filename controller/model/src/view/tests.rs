@@ -141,9 +141,12 @@ fn populated() -> (World, Vec<Urn>) {
         &prices,
         json!({"validFrom": "2027-01-01", "currency": "EUR", "prices": [{"item": "gpu", "monthly": "1"}]}),
     );
+    let budget = Urn::in_tenant(Kind::Budget, "t1", "b");
+    world.created(&budget, json!({"amount": 100, "currency": "EUR"}));
     urns.extend([
         office,
         prices,
+        budget,
         endpoint(),
         in_w1(Kind::NatGateway, "nat"),
         in_w1(Kind::Certificate, "c"),
@@ -238,6 +241,7 @@ fn every_status_matches_its_api_type() {
             Kind::ProviderNetwork => {
                 status_round_trip::<rempart_api::provider_network::ProviderNetworkStatus>(&view)
             }
+            Kind::Budget => status_round_trip::<rempart_api::billing::BudgetStatus>(&view),
             Kind::Certificate => status_round_trip::<rempart_api::certificate::CertificateStatus>(&view),
             Kind::SshKey => status_round_trip::<rempart_api::ssh_key::SshKeyStatus>(&view),
             Kind::Snapshot => status_round_trip::<SnapshotStatus>(&view),

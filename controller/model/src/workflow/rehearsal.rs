@@ -3,8 +3,9 @@
 use rempart_api::workflow::ChangeAction;
 use rempart_api::{Kind, Urn};
 
+use crate::billing::spending::Spending;
 use crate::compute::ssh_keys::check_ssh_keys;
-use crate::core::command::{BatchCommand, BatchStep, ExpectedVersion, PutCommand};
+use crate::core::command::{BatchCommand, BatchOrigin, BatchStep, ExpectedVersion, PutCommand};
 use crate::core::object::Object;
 use crate::core::planner::{Planned, Planner, Rehearsal};
 use crate::core::refusal::Refusal;
@@ -87,7 +88,7 @@ impl Planner<'_> {
     /// Completes the batch.
     ///
     /// # Errors
-    /// If it exceeds a quota, or needs more of an outdated agent.
+    /// If it exceeds a quota or a budget, or needs more of an outdated agent.
     pub fn finish(mut self) -> Result<Planned, Refusal> {
         self.check_quotas()?;
         self.state.check_agents(self.before, self.steps.iter().map(BatchStep::urn))?;
@@ -96,10 +97,24 @@ impl Planner<'_> {
             self.steps.iter().map(BatchStep::urn),
             self.context.actor,
         ));
+        let mut monthly_cost = Vec::new();
+        if !matches!(self.origin, BatchOrigin::Composite(_)) {
+            let spending = Spending::new(
+                self.before,
+                &self.state,
+                self.steps.iter().map(BatchStep::urn),
+                self.context.now,
+            );
+            if self.origin.is_spending(&self.steps) {
+                spending.check_budgets()?;
+            }
+            self.warnings.extend(spending.warnings());
+            monthly_cost = spending.cost();
+        }
         let Planner { origin, steps, expected, changes, warnings, .. } = self;
         let expected =
             expected.into_iter().map(|(uid, resource_version)| ExpectedVersion { uid, resource_version });
         let batch = (!steps.is_empty()).then(|| BatchCommand { origin, expected: expected.collect(), steps });
-        Ok(Planned { batch, changes, warnings })
+        Ok(Planned { batch, changes, warnings, monthly_cost })
     }
 }

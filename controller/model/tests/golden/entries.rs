@@ -119,6 +119,7 @@ labels!(spec_label, SPECS, Spec {
     NatGateway => "nat-gateway",
     ProviderNetwork => "provider-network",
     PriceList => "price-list",
+    Budget => "budget",
     Session => "session",
 });
 
@@ -423,6 +424,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::provider_networks::commands())
         .chain(crate::uploads::commands())
         .chain(crate::metering::commands())
+        .chain([crate::metering::put_budget()])
         .map(envelope)
         .collect()
 }

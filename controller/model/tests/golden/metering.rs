@@ -1,4 +1,4 @@
-//! Samples of usage intervals, price lists and the closing of months.
+//! Samples of usage intervals, price lists, budgets and the closing of months.
 
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ pub(crate) fn closed_core() -> CoreState {
 fn prices() -> PriceListSpec {
     let prices = json!([{"item": "instance", "variant": "dxs", "monthly": "4.5"}]);
     serde_json::from_value(
-        json!({"validFrom": "2027-02-01", "currency": "EUR", "provider": "Example", "prices": prices}),
+        json!({"validFrom": "2027-02-01", "currency": "EUR", "providerName": "Example", "prices": prices}),
     )
     .unwrap()
 }
@@ -71,6 +71,22 @@ pub(crate) fn price_list(objects: &[Object]) -> Object {
     let meters = Meters { prices: Some(Arc::new(prices())), ..Meters::default() };
     let interval = Some(Arc::new(OpenInterval { since: time(1), meters }));
     Object { urn: Urn::global(Kind::PriceList, "p"), spec: Spec::from(prices()), interval, ..pool.clone() }
+}
+
+fn budget() -> (Urn, Spec) {
+    let spec = json!({"amount": 500, "currency": "EUR", "forWorkspace": "w1", "enforced": true, "warnAtPercent": 90});
+    (Urn::in_tenant(Kind::Budget, "t1", "b"), Spec::parse(Kind::Budget, &spec).unwrap())
+}
+
+pub(crate) fn put_budget() -> Command {
+    let (urn, spec) = budget();
+    Command::Put(Box::new(crate::entries::put(urn, spec)))
+}
+
+pub(crate) fn budget_row(objects: &[Object]) -> Object {
+    let pool = objects.iter().find(|object| object.spec.kind() == Kind::AddressPool).unwrap();
+    let (urn, spec) = budget();
+    Object { urn, spec, ..pool.clone() }
 }
 
 #[test]

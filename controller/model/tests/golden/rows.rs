@@ -479,6 +479,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::uploads::rows(&objects));
     objects.push(crate::metering::row(&objects));
     objects.push(crate::metering::price_list(&objects));
+    objects.push(crate::metering::budget_row(&objects));
     objects
 }
 

@@ -4,6 +4,7 @@ export const costs = {
   // Prices
   perMonth: (price: string) => `${price} per month`,
   perGigabyteMonth: (price: string) => `${price} per GB per month`,
+  stoppedCost: "A stopped instance and its volumes are charged until you delete them.",
 
   // Statements
   month: "Month (UTC)",

@@ -6,6 +6,7 @@ export const costs: typeof en = {
   // Prices
   perMonth: (price) => `${price} par mois`,
   perGigabyteMonth: (price) => `${price} par Go et par mois`,
+  stoppedCost: "Une instance éteinte et ses volumes restent facturés jusqu’à leur suppression.",
 
   // Statements
   month: "Mois (UTC)",

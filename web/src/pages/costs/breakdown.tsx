@@ -2,10 +2,9 @@
 
 import { useState } from "preact/hooks";
 import type { CostGroup } from "../../api/resource";
-import { number } from "../../components/format";
+import { money, number } from "../../components/format";
 import { Table, type Column } from "../../components/listing";
 import { t } from "../../locales/costs";
-import { money } from "../price";
 
 /** The number of rows that are shown until the user asks for all. */
 const FIRST_ROWS = 50;

@@ -5,6 +5,7 @@ import { DialogButton, useTask } from "../../components/dialog";
 import { Button, ErrorNotice } from "../../components/button";
 import { confirmRequest } from "../../components/confirmation";
 import { t } from "../../locales";
+import { StoppedCost } from "../price";
 import { powerSnippets, runPowerAction, powerPermission, powerDisabledReason } from "./actions";
 
 export function Start({ view }: { view: Instance }) {
@@ -36,6 +37,7 @@ export function PowerButton({ action, view }: { action: "stop" | "restart"; view
       task={() => runPowerAction(action, view)}
     >
       <p>{t.powerHints[action]}</p>
+      {action === "stop" && <StoppedCost />}
     </DialogButton>
   );
 }

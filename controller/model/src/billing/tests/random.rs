@@ -82,12 +82,19 @@ fn month_of_random_activity_matches_an_independent_calculation() {
         let mut world = world();
         let mut held = Holdings { is_big: false, is_on: true, size_gb: 1, has_address: false, factor: 1 };
         world.updated(&price_list("first"), held.price_list());
+        let budget = Urn::in_tenant(Kind::Budget, "t1", "b");
+        world.created(
+            &budget,
+            json!({"amount": 1_000_000, "currency": "EUR", "forWorkspace": "w1", "enforced": true}),
+        );
         let (mut moment, mut expected) = (start, 0);
         wait_until(&mut world, moment);
         for step in 0_u8.. {
             let choice = xxhash_rust::xxh3::xxh3_64(&[seed, step]);
             world.stop_clock_at(moment);
             change(&mut world, &mut held, choice);
+            let rate = rempart_api::billing::Amount(Holdings { is_on: true, ..held }.rate());
+            assert_eq!(world.status(&budget)["monthlyRate"], json!(rate), "seed {seed}, step {step}");
             let next =
                 (moment + if step == 10 { 2 * DAY_MS } else { (choice >> 40).cast_signed() * 5 }).min(end);
             expected += held.rate() * u128::try_from(next - moment).unwrap();

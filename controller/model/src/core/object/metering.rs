@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use rempart_api::billing::{Month, PriceListSpec};
+use rempart_api::billing::{GPU, Item, Month, PriceListSpec, STOPPED_INSTANCE};
 use rempart_api::gpu::InstanceGpus;
-use rempart_api::{Timestamp, Urn};
+use rempart_api::{Kind, Timestamp, Urn};
 use serde::{Deserialize, Serialize};
 
 use super::Object;
@@ -39,6 +39,18 @@ pub struct Meters {
 impl Meters {
     pub(crate) fn of_storage(bytes: u64) -> Meters {
         Meters { storage_bytes: Some(bytes), ..Meters::default() }
+    }
+
+    /// Returns the items that a resource of `kind` uses, each with its variant and its number of pieces or bytes. Closed statements
+    /// depend on this, so it must never change for existing data.
+    pub(crate) fn items(&self, kind: Kind) -> impl Iterator<Item = (&'static Item, Option<&str>, u64)> {
+        let Meters { sku, gpus, running, storage_bytes, backup_target, ipv6, .. } = self;
+        let item = if *running == Some(false) { Item::named(STOPPED_INSTANCE) } else { Item::of(kind) };
+        let ip_version = ipv6.map(|is_ipv6| if is_ipv6 { "ipv6" } else { "ipv4" });
+        let variant = sku.as_ref().map(|sku| sku.name()).or(backup_target.as_deref()).or(ip_version);
+        let own = item.map(|item| (item, variant, storage_bytes.unwrap_or(1)));
+        let gpus = Item::named(GPU).zip(gpus.as_deref());
+        own.into_iter().chain(gpus.map(|(item, gpus)| (item, Some(gpus.model.as_str()), gpus.count.into())))
     }
 }
 

@@ -55,6 +55,12 @@ pub(crate) trait SpecRules: FieldRules {
     where
         Self: Sized;
 
+    /// Returns the quantities that `object` will have once its hosts have done their work and its guest runs. Budgets count these,
+    /// because only the request can be refused. Like [`usage`](Self::usage), they must not change unless `object` is written.
+    fn commitment(&self, state: &State, object: &Object) -> Option<Meters> {
+        self.meters(state, object)
+    }
+
     /// Returns every reference in the spec. A kind adds those that are nested, or that can name several kinds.
     fn links(&self) -> Vec<Link<'_>> {
         self.declared_links()

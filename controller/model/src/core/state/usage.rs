@@ -57,14 +57,14 @@ impl UsageSums {
 }
 
 /// Returns the tenant and the workspace whose usage includes `urn`.
-fn owners(urn: &Urn) -> impl Iterator<Item = Urn> {
+pub(crate) fn owners(urn: &Urn) -> impl Iterator<Item = Urn> {
     let (tenant, workspace) = (urn.tenant(), urn.workspace());
     let in_tenant = (!tenant.is_empty()).then(|| owner(tenant, ""));
     in_tenant.into_iter().chain((!workspace.is_empty()).then(|| owner(tenant, workspace)))
 }
 
 /// Returns the URN of the workspace, or of the tenant if `workspace` is empty.
-fn owner(tenant: &str, workspace: &str) -> Urn {
+pub(crate) fn owner(tenant: &str, workspace: &str) -> Urn {
     match workspace {
         "" => Urn::global(Kind::Tenant, tenant),
         workspace => Urn::in_tenant(Kind::Workspace, tenant, workspace),
@@ -82,6 +82,7 @@ impl State {
 
     /// Updates the usage sums when `new` replaces `old`.
     pub(crate) fn count(&mut self, old: Option<&Object>, new: Option<&Object>) {
+        self.count_commitment(old, new);
         let sums =
             |object: Option<&Object>| object.map(|object| UsageSums::of(self, object)).unwrap_or_default();
         let (less, more) = (sums(old), sums(new));

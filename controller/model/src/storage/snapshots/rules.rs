@@ -41,12 +41,17 @@ impl SpecRules for SnapshotSpec {
         Ok(if object.is_copy_in_flight() { tx.write(object) } else { put.activate(tx, object) })
     }
 
-    fn meters(&self, _state: &State, object: &Object) -> Option<Meters> {
+    fn meters(&self, state: &State, object: &Object) -> Option<Meters> {
+        let is_taken = matches!(&object.detail, Detail::Snapshot(snapshot) if snapshot.is_taken());
+        self.commitment(state, object).filter(|_| is_taken)
+    }
+
+    fn commitment(&self, _state: &State, object: &Object) -> Option<Meters> {
         let Detail::Snapshot(snapshot) = &object.detail else { return None };
         // Hosts do not report how far a snapshot has diverged from its volumes, so it counts with the space reserved for it.
         let kept = snapshot.volumes.iter().filter(|volume| volume.state != SnapshotState::Gone);
         let size_gb: u64 = kept.map(|volume| u64::from(volume.size_gb)).sum();
-        (snapshot.is_taken() && size_gb > 0).then(|| Meters::of_storage(size_gb << 30))
+        (size_gb > 0).then(|| Meters::of_storage(size_gb << 30))
     }
 
     fn own_status(&self, object: &Object, fields: &mut StatusFields) {

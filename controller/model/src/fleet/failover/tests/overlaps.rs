@@ -155,3 +155,28 @@ fn transfer_between_two_fenced_hosts_is_abandoned() {
         ("h3", 1, 1)
     );
 }
+
+#[test]
+fn exceeded_budget_prevents_neither_failover_nor_migration() {
+    let mut world = World::for_failover(3);
+    let prices = json!([{"item": "instance", "monthly": "10"}, {"item": "volume", "monthly": "1"}]);
+    world.created(
+        &Urn::global(Kind::PriceList, "p"),
+        json!({"validFrom": "2020-01-01", "currency": "EUR", "prices": prices}),
+    );
+    let budget = Urn::in_tenant(Kind::Budget, "t1", "b");
+    world.created(&budget, json!({"amount": 0, "currency": "EUR", "forWorkspace": "w1", "enforced": true}));
+    world.disconnect("h1");
+    world.blocklist("h1");
+    world.evacuate("h1");
+    world.settle();
+    let survivor = world.host_of(&vm()).to_owned();
+    assert_ne!(survivor, "h1");
+    world.migrate("m", &vm(), json!({})).unwrap();
+    world.settle();
+    assert_ne!(world.host_of(&vm()), survivor);
+    assert_eq!(
+        (world.power_state(&vm()), &world.status(&budget)["monthlyRate"]),
+        ("on".to_owned(), &json!("11.00"))
+    );
+}
