@@ -8,7 +8,8 @@ use crate::ResourceView;
 const MAX_SHOWN_LEN: usize = 40;
 
 /// Fields whose values are secret and never shown.
-const SECRET_FIELDS: [&str; 5] = ["userData", "secretAccessKey", "bmcPassword", "privateKey", "hubToken"];
+const SECRET_FIELDS: [&str; 6] =
+    ["userData", "secretAccessKey", "bmcPassword", "privateKey", "hubToken", "signingSecret"];
 
 /// Describes the changes that writing `body` would make to a resource.
 pub fn changes(there: &ResourceView, body: &Value) -> Vec<String> {

@@ -406,6 +406,16 @@ kinds! {
             Text("FOR-WORKSPACE", "/spec/forWorkspace"), Flag("ENFORCED", "/spec/enforced"), AGE, REASON],
         with: [short_name],
     }
+    // Not exported: an address must be confirmed again, and a webhook has a secret.
+    NotificationChannel {
+        name: "notification-channel", collection: "notification-channels", noun: "notification channel",
+        words: ["channel", "channels", "notification-channel", "notification-channels"],
+        provider: Tenancy, scope: Tenant, metadata: GlobalTenant, since: 6, export: No,
+        spec: notification::NotificationChannelSpec, status: Some(notification::NotificationChannelStatus),
+        quota: None, parts: No, deletion: Last, command: Some(187), menu: Some(Administration(35)),
+        columns: [NAME, STATE, Text("EMAIL", "/spec/email"), Text("URL", "/spec/url"), Text("TOPICS", "/spec/topics"), AGE, REASON],
+        with: [short_name],
+    }
 }
 
 #[cfg(test)]

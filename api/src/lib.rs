@@ -51,6 +51,7 @@ pub mod migration;
 mod name;
 pub mod nat_gateway;
 pub mod network;
+pub mod notification;
 pub mod portability;
 mod problem;
 pub mod protection;

@@ -16,6 +16,7 @@ use crate::billing::CostChange;
 use crate::cd::{AttachCd, EjectCd};
 use crate::inference::ApiKey;
 use crate::message::MessageId;
+use crate::notification::{ConfirmAddress, SendTest};
 use crate::rescue::{Rescue, Unrescue};
 use crate::upload::UploadCheckpoint;
 use crate::{Kind, StringMap, Urn};
@@ -158,6 +159,14 @@ workflows! {
     CheckpointUpload(UploadCheckpoint) {
         name: "checkpoint-upload", kinds: [BlockStorage], since: 6, verb: "record the upload of",
         summary: "Record the progress of an upload into a volume, or its end",
+    }
+    ConfirmAddress(ConfirmAddress) {
+        name: "confirm-address", kinds: [NotificationChannel], since: 6, verb: "confirm",
+        summary: "Confirm the e-mail address of a notification channel with its code",
+    }
+    SendTest(SendTest) {
+        name: "send-test", kinds: [NotificationChannel], since: 6, verb: "test",
+        summary: "Send a test notification, or the code of an unconfirmed address",
     }
 }
 

@@ -8,6 +8,7 @@ pub(crate) mod budget;
 pub(crate) mod cd;
 pub(crate) mod certificate;
 pub(crate) mod change;
+pub(crate) mod channel;
 pub(crate) mod cluster;
 pub(crate) mod console;
 pub(crate) mod context;

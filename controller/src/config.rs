@@ -19,9 +19,11 @@ use crate::http::StatusTable;
 mod acme;
 mod backup;
 mod identity;
+mod notifications;
 
 pub use acme::AcmeOptions;
 pub use backup::{BackupArgs, BackupKey, RestoreArgs, VolumeKey};
+pub use notifications::NotificationOptions;
 
 pub use identity::{
     CertificateOptions, InitArgs, JoinArgs, JoinTokenOptions, ServerOptions, SetupArgs, TokenArgs, TokenKind,
@@ -219,6 +221,9 @@ pub struct RunArgs {
     /// Automatic certificates.
     #[command(flatten)]
     pub acme: AcmeOptions,
+    /// Notifications.
+    #[command(flatten)]
+    pub notifications: NotificationOptions,
     /// Certificates and TLS.
     #[command(flatten)]
     pub certificates: CertificateOptions,
@@ -239,7 +244,7 @@ pub struct BlobOptions {
     /// The same for the images of tenants. Every tenant can make a controller send GET requests to these networks.
     #[arg(long, env = "REMPART_TENANT_DOWNLOAD_NETWORKS", value_delimiter = ',')]
     pub tenant_download_networks: Vec<ipnet::IpNet>,
-    /// HTTP proxy for downloads of images and models from public addresses: `http://HOST:PORT`, optionally with a user and a password.
+    /// HTTP proxy for downloads and webhooks to public addresses: `http://HOST:PORT`, optionally with a user and a password.
     #[arg(long, env = "REMPART_DOWNLOAD_PROXY", hide_env_values = true)]
     pub download_proxy: Option<rempart_outbound::Proxy>,
     /// Send host names to that proxy, instead of addresses that the controller has checked. The proxy must then refuse internal addresses.
@@ -257,6 +262,13 @@ pub struct BlobOptions {
     /// Retention of image files that no volume or image refers to, in seconds.
     #[arg(long, env = "REMPART_BLOB_GRACE_SECONDS", default_value_t = 3600)]
     pub blob_grace_seconds: u64,
+}
+
+impl BlobOptions {
+    /// Returns the proxy for requests to public addresses.
+    pub fn proxy(&self) -> Option<rempart_outbound::Proxy> {
+        self.download_proxy.clone().map(|proxy| proxy.resolving_names(self.download_proxy_resolves))
+    }
 }
 
 impl RunArgs {
@@ -285,6 +297,12 @@ impl RunArgs {
     pub fn check(&self) -> Result<(), (&'static str, String)> {
         self.members().map_err(|why| ("peers", why))?;
         self.certificates.check()?;
+        if self.notifications.smtp_url.is_some() && self.notifications.smtp_from.is_none() {
+            return Err((
+                "smtp-from",
+                "is required with smtp-url; set it to the sender's address".to_owned(),
+            ));
+        }
         if self.database_url.as_ref().is_some_and(|url| !url.contains(':')) {
             return Err((
                 "database-url",

@@ -155,7 +155,7 @@ impl Downloader {
         let authorization = self.authorization.iter().filter(|(server, _)| server.origin() == url.origin());
         headers.extend(authorization.map(|(_, value)| (AUTHORIZATION, value.clone())));
         if let Some(proxy) = &self.proxy
-            && let Some(outcome) = Box::pin(proxy.get(url, &self.allowed, headers.clone())).await
+            && let Some(outcome) = Box::pin(proxy.send(url, &self.allowed, headers.clone(), None)).await
         {
             return outcome.map_err(|error| unreachable(error.to_string()));
         }

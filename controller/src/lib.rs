@@ -19,6 +19,7 @@ pub mod http;
 mod image_downloads;
 mod instance_metrics;
 mod model_downloads;
+pub mod notifications;
 mod pacing;
 pub mod pki;
 pub mod raft;

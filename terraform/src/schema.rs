@@ -220,7 +220,8 @@ fn attributes(schema: &Json, root: &Json) -> Vec<Attribute> {
             own.or_else(|| resolve_schema(schema, root)["description"].as_str()).unwrap_or_default();
         let description = description.replace("[`", "`").replace("`]", "`");
         let kind = kind_of(schema, root)?;
-        let sensitive = ["userData", "secretAccessKey", "privateKey"].contains(&member.as_str());
+        let sensitive =
+            ["userData", "secretAccessKey", "privateKey", "signingSecret"].contains(&member.as_str());
         let mutability = if schema[IMMUTABLE] == true {
             Mutability::Immutable
         } else if schema[ONLY_GROWS] == true {

@@ -38,6 +38,7 @@ mod lists;
 mod migration;
 mod models;
 mod networks;
+mod notifications;
 mod oidc;
 mod operate;
 mod power;

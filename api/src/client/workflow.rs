@@ -15,7 +15,10 @@ impl Client {
         let url = format!("{}/providers/{PROVIDER}/v1/{}/{}", self.base_url(), urn.path(), workflow.name());
         let is_idempotent = match workflow {
             Workflow::Launch(launch) => launch.reuse,
-            Workflow::Resize(_) | Workflow::Move(_) | Workflow::CheckpointUpload(_) => true,
+            Workflow::Resize(_)
+            | Workflow::Move(_)
+            | Workflow::CheckpointUpload(_)
+            | Workflow::ConfirmAddress(_) => true,
             _ => false,
         };
         self.post_plan(&url, &workflow.body(), mode, is_idempotent).await

@@ -3,6 +3,7 @@
 mod endpoints;
 mod gpus;
 mod migrations;
+mod notifications;
 mod provider_networks;
 pub(crate) mod specs;
 #[path = "../tests/random/transcript.rs"]
@@ -32,6 +33,7 @@ use crate::{ClusterVersion, Envelope, Explanation};
 pub(crate) use endpoints::{api_key, endpoint};
 pub(crate) use gpus::with_gpus;
 pub(crate) use migrations::{migrating_host, migration};
+pub(crate) use notifications::{channel, webhook_spec};
 pub(crate) use provider_networks::{office, office_grant, office_spec};
 pub(crate) use specs::*;
 pub(crate) use workflows::listed;

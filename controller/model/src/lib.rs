@@ -4,7 +4,7 @@
 //! function of the state and one log entry that returns the caller's result ([`Outcome`]) and a list of changes ([`ObjectChange`]).
 //! Postgres, reconcilers, watches and history all consume those changes.
 //!
-//! The folders are layers, and each uses only those before it: `core`, then the features `billing`, `iam`, `network`, `storage`, `compute`,
+//! The folders are layers, and each uses only those before it: `core`, then the features `notifications`, `billing`, `iam`, `network`, `storage`, `compute`,
 //! `fleet`, `cluster` and `inference`. The other modules combine the features. ARCHITECTURE.md describes them.
 //!
 //! Deliberately absent: clocks, randomness, I/O, async, floats, hash maps (their order differs between replicas). Time, identifiers
@@ -13,6 +13,7 @@
 #[macro_use]
 mod core;
 
+mod alerts;
 mod apply;
 mod audit;
 mod billing;
@@ -28,6 +29,7 @@ mod iam;
 mod inference;
 mod invariants;
 mod network;
+mod notifications;
 mod preview;
 mod standing;
 mod storage;
@@ -55,30 +57,30 @@ pub use self::core::command::{
     ExpectedVersion, ExpireCommand, ExpiredObject, FailoverCommand, FailoverStep, FillCommand, FoundCommand,
     HostAction, HostAddressesCommand, HostCommand, HostName, HostSeen, InstanceCommand, InstanceReport,
     InventoryItem, InventoryKind, MigrationCommand, MigrationEvent, MigrationReport, MovedVolume,
-    ObjectReport, OrphanAction, OrphanCommand, PlaceCommand, PowerAction, PowerCommand, PutCommand,
-    RedeemCommand, ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, ResumeCommand,
-    RevertCommand, SnapshotsReport, TakenSnapshot, TokenUse, UnlockCommand, UpgradeCommand, VolumeReport,
-    WindDownCommand,
+    NotificationCommand, NotificationStep, ObjectReport, OrphanAction, OrphanCommand, PlaceCommand,
+    PowerAction, PowerCommand, PutCommand, RedeemCommand, ReleaseCommand, ReplicaCommand, ReplicaIntent,
+    ReportCommand, ResumeCommand, RevertCommand, SnapshotsReport, TakenSnapshot, TokenUse, UnlockCommand,
+    UpgradeCommand, VolumeReport, WindDownCommand,
 };
 pub use self::core::conflicts;
 pub use self::core::envelope::{DecodeError, ENVELOPE_FORMAT, Envelope};
 pub use self::core::explanation::Explanation;
 pub use self::core::message::{self as messages, Message};
 pub use self::core::object::{
-    AbortRequest, AwaitedChanges, BackupDetail, BackupDisk, BackupGeneration, BalancerDetail, BlocklistEntry,
-    BlocksDetail, CertificateDetail, CopiedFrom, CpuFeatures, CpuModel, CustomerKey, DesiredPower,
-    DetachingDisk, Detail, DownloadProgress, DrainDetail, EncryptedUpload, EndpointRollout, EngineSettings,
-    Failure, Fence, FenceObstacle, GuestImpact, Hardware, HardwareDisk, HardwareNic, HostAddresses,
-    HostAssignment, HostCredential, HostDetail, ImageCapture, ImageDetail, ImageDownload, ImportedIdentity,
-    ImportedTpm, IncomingPlacement, InstanceDetail, InstanceSettings, InternetAccess, IssuedCertificate,
-    Layout, Mac, MachineType, MeteredPeriod, Meters, MigrationDetail, MigrationMember, MigrationTraits,
-    ModelDetail, ModelFootprint, NatGatewayDetail, NicDetail, Object, ObservedState, OffCause, OpenInterval,
-    OrderChallenges, OrderFailure, Owner, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize,
-    Placement, Preflight, Proof, ProxyState, PublicIpDetail, ReadError, RescueMode, RescueSystem,
-    RestoredFrom, RetainedCertificate, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail,
-    ServedCertificate, ServiceDetail, ServiceReport, ServiceState, SessionDetail, SnapshotDetail,
-    SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel, StoredPasskey, TargetDetail,
-    UserDetail, VolumeBackups, VolumeDetail,
+    AbortRequest, AlertKey, AwaitedChanges, BackupDetail, BackupDisk, BackupGeneration, BalancerDetail,
+    BlocklistEntry, BlocksDetail, CertificateDetail, ChannelDetail, CopiedFrom, CpuFeatures, CpuModel,
+    CustomerKey, DesiredPower, DetachingDisk, Detail, DownloadProgress, DrainDetail, EncryptedUpload,
+    EndpointRollout, EngineSettings, EventType, Failure, Fence, FenceObstacle, GuestImpact, Hardware,
+    HardwareDisk, HardwareNic, HostAddresses, HostAssignment, HostCredential, HostDetail, ImageCapture,
+    ImageDetail, ImageDownload, ImportedIdentity, ImportedTpm, IncomingPlacement, InstanceDetail,
+    InstanceSettings, InternetAccess, IssuedCertificate, Layout, Mac, MachineType, MeteredPeriod, Meters,
+    MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, ModelFootprint, NatGatewayDetail,
+    NicDetail, Object, ObservedState, OffCause, OpenInterval, OrderChallenges, OrderFailure, Owner,
+    PendingBootVolume, PendingChange, PendingDataVolume, PendingSize, Placement, Preflight, Proof,
+    ProxyState, PublicIpDetail, ReadError, RescueMode, RescueSystem, RestoredFrom, RetainedCertificate,
+    SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail, ServedCertificate, ServiceDetail,
+    ServiceReport, ServiceState, SessionDetail, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume,
+    SparseMap, StoredModel, StoredPasskey, TargetDetail, UserDetail, VolumeBackups, VolumeDetail,
 };
 #[cfg(feature = "planted")]
 pub use self::core::planted::plant;

@@ -278,7 +278,12 @@ fn summary_line(view: &Value) -> String {
             value => short[part] = value.clone(),
         }
     }
-    for (part, left_out) in [("status", "conditions"), ("spec", "userData"), ("spec", "secretAccessKey")] {
+    for (part, left_out) in [
+        ("status", "conditions"),
+        ("spec", "userData"),
+        ("spec", "secretAccessKey"),
+        ("spec", "signingSecret"),
+    ] {
         if let Some(part) = short[part].as_object_mut() {
             part.remove(left_out);
         }

@@ -140,6 +140,12 @@ impl Sealer {
         hmac::verify(&self.macs, text, mark).is_ok()
     }
 
+    /// Derives the code that confirms the address of a notification channel. Its 64 bits are too many to guess through the API.
+    pub fn confirmation_code(&self, channel: Uuid) -> String {
+        let mac = self.mac(format!("confirmation code {channel}").as_bytes());
+        Vec::from_iter(mac.chunks(2).take(4).map(hex::encode)).join("-")
+    }
+
     /// Derives the private key of a workspace's backups. The root key yields those of all workspaces.
     pub fn backup_key(&self, workspace: Uuid) -> [u8; ROOT_BYTES] {
         key_of(&self.backups, workspace)
@@ -225,6 +231,7 @@ fn may_have_secrets(spec: &Spec) -> bool {
         Spec::Certificate(certificate) => certificate.private_key.is_some(),
         Spec::Instance(instance) => instance.user_data.is_some(),
         Spec::BackupBucket(_) => true,
+        Spec::NotificationChannel(channel) => channel.signing_secret.is_some(),
         Spec::Host(host) => host.bmc_password.is_some(),
         Spec::BackupTarget(target) => target.secret_access_key.is_some(),
         _ => false,

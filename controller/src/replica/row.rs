@@ -229,6 +229,7 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
             _ => return None,
         },
         Command::Billing(BillingCommand::Tick)
+        | Command::Notification(_)
         | Command::HostAddresses(_)
         | Command::HostSeen(_)
         | Command::Report(_)

@@ -26,6 +26,7 @@ use crate::history;
 use crate::http::{self, Interface};
 use crate::image_downloads::ImageDownloads;
 use crate::model_downloads::ModelDownloads;
+use crate::notifications::{DeliveryLimits, Mailer, Notifier, WebhookClient};
 use crate::pki::{self, ClusterDir, Peers, RollbackGuard};
 use crate::raft::Node;
 use crate::reconcile::{self, FoundingSettings};
@@ -99,6 +100,8 @@ impl RunningController {
             client: acme,
         };
         background.spawn("certificate orders", orders.run());
+        background
+            .spawn("notifier", notifier(settings, &node, &replica, &services, keys.sealer.clone()).run());
         background.spawn("backup dispatcher", services.volume_backups.clone().run());
         background.spawn("metrics sweeper", services.http.metrics.clone().sweep_forever());
         let machine =
@@ -332,27 +335,44 @@ fn downloads(
     services: &Services,
     sealer: Arc<crate::pki::Sealer>,
 ) -> (ModelDownloads, ImageDownloads) {
-    let proxy =
-        || options.download_proxy.clone().map(|proxy| proxy.resolving_names(options.download_proxy_resolves));
     let (of_operators, of_tenants) = (&options.download_networks[..], &options.tenant_download_networks[..]);
     let models = ModelDownloads {
         node: node.clone(),
         replica: replica.clone(),
         blobs: services.blobs.clone(),
         sealer,
-        downloader: Downloader::for_operators(of_operators, proxy()),
+        downloader: Downloader::for_operators(of_operators, options.proxy()),
         max_bytes: options.upload_max_bytes,
     };
     let images = ImageDownloads {
         node: node.clone(),
         replica: replica.clone(),
         blobs: services.blobs.clone(),
-        for_operators: Downloader::for_operators(of_operators, proxy()),
-        for_tenants: Downloader::for_tenants(of_tenants, proxy()),
-        for_catalogue: Downloader::for_operators(&[of_operators, of_tenants].concat(), proxy()),
+        for_operators: Downloader::for_operators(of_operators, options.proxy()),
+        for_tenants: Downloader::for_tenants(of_tenants, options.proxy()),
+        for_catalogue: Downloader::for_operators(&[of_operators, of_tenants].concat(), options.proxy()),
         catalogue: services.http.distributions.clone(),
         max_bytes: options.upload_max_bytes,
         max_decompressed_bytes: options.decompress_max_bytes,
     };
     (models, images)
+}
+
+fn notifier(
+    settings: &RunArgs,
+    node: &Node,
+    replica: &Replica,
+    services: &Services,
+    sealer: Arc<crate::pki::Sealer>,
+) -> Notifier {
+    let options = settings.notifications.clone();
+    Notifier {
+        node: node.clone(),
+        replica: replica.clone(),
+        sealer,
+        mailer: options.smtp_url.zip(options.smtp_from).map(|(server, sender)| Mailer { server, sender }),
+        webhooks: WebhookClient { allowed: options.webhook_networks, proxy: settings.blobs.proxy() },
+        limits: DeliveryLimits::new(options.emails_per_hour).into(),
+        public_url: services.http.public_url.clone(),
+    }
 }

@@ -4,6 +4,7 @@ use rempart_api::Urn;
 use rempart_api::workflow::{Mode, Plan};
 use rempart_model::workflow::{PlanContext, Planned, Planner, Secrets};
 use rempart_model::{BatchOrigin, BatchStep, Command, Object, Refusal, Spec, State};
+use uuid::Uuid;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::call::{Call, Reply, Request};
@@ -22,6 +23,12 @@ impl Secrets for Sealer {
 
     fn open(&self, object: &Object) -> Option<Spec> {
         Sealer::open(self, object).ok().map(|opened| opened.spec.clone())
+    }
+
+    fn is_confirmation_code(&self, channel: Uuid, code: &str) -> bool {
+        // People copy a code with spaces around it, or type it in capitals and without its hyphens.
+        let digits = |code: &str| code.to_ascii_lowercase().replace(|sign: char| !sign.is_alphanumeric(), "");
+        self.is_mark(digits(code).as_bytes(), &self.mac(digits(&self.confirmation_code(channel)).as_bytes()))
     }
 }
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
-use hyper::Uri;
 use hyper::header::{HOST, HeaderMap, HeaderValue};
+use hyper::{Method, Uri};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::proxy::Tunnel;
 use hyper_util::rt::TokioIo;
@@ -77,17 +77,20 @@ impl Proxy {
         Proxy { resolves_names, ..self }
     }
 
-    /// Sends a GET request. Returns `None` if the URL is not for the proxy: [`crate::client_for`] then reaches or refuses it.
-    pub async fn get(
+    /// Sends a POST request if there is a `body`, and else a GET. Returns `None` if the URL is not for the proxy: [`crate::client_for`] then reaches or refuses it.
+    pub async fn send(
         &self,
         url: &Url,
         allowed: &[IpNet],
         headers: HeaderMap,
+        body: Option<String>,
     ) -> Option<Result<Response, ProxyError>> {
         let mut failure = None;
         for target in self.targets(url, allowed).await? {
             match self.tunnel(&target).await {
-                Ok(stream) => return Some(request(stream, url, headers).await.map_err(ProxyError::Server)),
+                Ok(stream) => {
+                    return Some(request(stream, url, headers, body).await.map_err(ProxyError::Server));
+                }
                 Err(error) => _ = failure.get_or_insert(ProxyError::Tunnel(error.to_string())),
             }
         }
@@ -128,7 +131,12 @@ impl Proxy {
 }
 
 /// Sends a request through a tunnel. The server's certificate must be valid for the URL's host, whatever the tunnel's destination.
-async fn request(stream: TcpStream, url: &Url, mut headers: HeaderMap) -> Result<Response, BoxError> {
+async fn request(
+    stream: TcpStream,
+    url: &Url,
+    mut headers: HeaderMap,
+    body: Option<String>,
+) -> Result<Response, BoxError> {
     let mut roots = rustls::RootCertStore::empty();
     roots.add_parsable_certificates(
         tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await?.certs,
@@ -148,7 +156,8 @@ async fn request(stream: TcpStream, url: &Url, mut headers: HeaderMap) -> Result
         url.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}")).try_into()?,
     );
     let target = url.query().map_or_else(|| url.path().to_owned(), |query| format!("{}?{query}", url.path()));
-    let mut request = hyper::Request::get(target).body(String::new())?;
+    let method = if body.is_some() { Method::POST } else { Method::GET };
+    let mut request = hyper::Request::builder().method(method).uri(target).body(body.unwrap_or_default())?;
     *request.headers_mut() = headers;
     Ok(sender.send_request(request).await?.map(Body::wrap).into())
 }

@@ -30,6 +30,7 @@ pub(super) const TENANT_PAGES: &[&str] = &[
     "/t/acme/activity",
     "/t/acme/costs",
     "/t/acme/budgets",
+    "/t/acme/channels",
     "/account",
     "/login",
 ];

@@ -116,7 +116,7 @@ pub(crate) fn rare_calls() -> Vec<Call> {
 
 /// Returns the final calls: rewrites every resource unchanged, deletes it (dependents first), and then reads one name of each kind.
 pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
-    const ORDER: [Kind; 38] = [
+    const ORDER: [Kind; 39] = [
         Kind::ModelEndpoint,
         Kind::LoadBalancer,
         Kind::NatGateway,
@@ -138,6 +138,7 @@ pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
         Kind::BlockStorage,
         Kind::WorkspaceQuota,
         Kind::Budget,
+        Kind::NotificationChannel,
         Kind::Workspace,
         Kind::RoleAssignment,
         Kind::Role,
@@ -213,12 +214,13 @@ fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
         (2, Kind::NetworkSku),
         (1, Kind::Image),
     ];
-    const TENANT_KINDS: [(usize, Kind); 28] = [
+    const TENANT_KINDS: [(usize, Kind); 29] = [
         (2, Kind::Role),
         (4, Kind::RoleAssignment),
         (3, Kind::Workspace),
         (2, Kind::WorkspaceQuota),
         (2, Kind::Budget),
+        (2, Kind::NotificationChannel),
         (2, Kind::ServiceAccount),
         (2, Kind::SshKey),
         (9, Kind::Instance),
@@ -274,7 +276,7 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         Kind::Tenant => &["acme", "globex", "initech", "hooli"],
         Kind::Host => &["h1", "h2"],
         Kind::ServiceAccount => &["robot", "spare"],
-        Kind::SshKey => &["ada"],
+        Kind::SshKey | Kind::NotificationChannel => &["ada"],
         Kind::Session => unreachable!("it has no generic routes"),
         Kind::TokenRevocation | Kind::User => &["one", "two"],
         Kind::AddressPool => &["a1", "a2"],

@@ -15,6 +15,11 @@ pub(crate) fn generate(rng: &mut SeededRng, urn: &Urn, key: &str) -> Value {
         Kind::Region => json!({}),
         Kind::Tenant => tenant(rng, urn.name()),
         Kind::WorkspaceQuota => json!({ "quota": quota(rng) }),
+        // No event of this topic occurs, so nothing is sent.
+        Kind::NotificationChannel => json!({
+            "url": rng.pick(&["https://127.0.0.1:1", "https://127.0.0.1:2", "nowhere"]),
+            "signingSecret": format!("whsec_{}", "A".repeat(32)), "topics": ["backups"],
+        }),
         Kind::Budget => {
             json!({ "amount": rng.below(3), "currency": rng.pick(&["EUR", "EUR", "EUR", "eur"]) })
         }

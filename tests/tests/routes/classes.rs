@@ -197,7 +197,10 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ) => AccessClass::Operators,
         (_, false, "tenants", "public/skus/{name}") => AccessClass::Operators,
         ("rempart.tenancy", false, "tenants", "") => AccessClass::Tenants,
-        ("rempart.tenancy", false, "workspace-quotas" | "budgets", "") => AccessClass::Administration,
+        ("rempart.tenancy", false, "workspace-quotas" | "budgets" | "notification-channels", "")
+        | ("rempart.workflow", false, "notification-channels", "/confirm-address" | "/send-test") => {
+            AccessClass::Administration
+        }
         ("rempart.identity", false, "service-accounts", "") => AccessClass::Administration,
         ("rempart.metrics", false, "instances" | "prometheus", "") => AccessClass::Catalogue,
         ("rempart.metrics", false, "hosts", "/history") => AccessClass::Operators,

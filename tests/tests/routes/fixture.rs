@@ -188,6 +188,10 @@ fn sample_resources() -> Vec<(Urn, Value)> {
         (tenant(Kind::Workspace, "ws"), json!({})),
         (tenant(Kind::WorkspaceQuota, "ws"), json!({ "quota": {} })),
         (tenant(Kind::Budget, ITEM), json!({ "amount": 100, "currency": "EUR" })),
+        (
+            tenant(Kind::NotificationChannel, ITEM),
+            json!({ "url": "https://127.0.0.1:1", "signingSecret": format!("whsec_{}", "A".repeat(32)), "topics": ["backups"] }),
+        ),
         (tenant(Kind::ServiceAccount, ITEM), json!({ "keys": [] })),
         (tenant(Kind::SshKey, ITEM), json!({ "publicKey": public_key })),
         (tenant(Kind::Role, ITEM), json!({ "permissions": [permission] })),

@@ -110,6 +110,13 @@ pub(crate) fn samples() -> Vec<Sample> {
             json!({ "amount": 100, "currency": "EUR" }),
             json!({ "amount": 1_000_000, "currency": "CHF", "forWorkspace": "w", "enforced": true, "warnAtPercent": 90 }),
         ),
+        sample(
+            tenant(Kind::NotificationChannel, "item"),
+            json!({ "url": "https://127.0.0.1:1", "signingSecret": format!("whsec_{}", "A".repeat(32)), "topics": ["backups"] }),
+            json!({
+                "url": "https://127.0.0.1:2", "signingSecret": format!("whsec_{}", "B".repeat(32)), "topics": ["failover"], "language": "fr",
+            }),
+        ),
         sample(tenant(Kind::ServiceAccount, "item"), json!({}), json!({ "keys": [key] })),
         sample(
             tenant(Kind::SshKey, "item"),

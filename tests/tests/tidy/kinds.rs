@@ -42,6 +42,7 @@ const FOREIGN_KINDS: Exceptions = &[
     ("apply", "Backup BackupBucket BackupTarget InstanceSku Model NetworkSku Role RoleAssignment Snapshot"),
     ("apply", "StorageSku Subnet User"),
     // These combine the features.
+    ("alerts", "BackupSchedule Budget Certificate NotificationChannel"),
     ("audit", "Nic PublicIp SecurityGroup"),
     ("composite", "ModelEndpoint"),
     ("invariants", "AddressPool Model Network Nic PublicIp Subnet"),

@@ -22,7 +22,18 @@ pub(crate) struct LayeredCrate {
 
 pub(crate) const MODEL: LayeredCrate = LayeredCrate {
     root: "controller/model/src/",
-    layers: &["core", "billing", "iam", "network", "storage", "compute", "fleet", "cluster", "inference"],
+    layers: &[
+        "core",
+        "notifications",
+        "billing",
+        "iam",
+        "network",
+        "storage",
+        "compute",
+        "fleet",
+        "cluster",
+        "inference",
+    ],
     shared_types: &["State", "Tx", "Object", "Planner<'_>"],
     namesakes: &["members", "skip"],
 };

@@ -46,6 +46,7 @@ const UNTRANSLATED: Exceptions = &[
     ("controller/model/src/core/transition.rs", "descriptions of steps, for the manual and for operators"),
     ("controller/model/src/core/version.rs", "errors at startup, and during an upgrade"),
     ("controller/model/src/fixture", "test data"),
+    ("controller/model/src/notifications/queue.rs", "refusals of the leader's entries"),
     ("controller/model/src/fleet/failover/evacuate.rs", "refusals of the leader's entries"),
     ("controller/model/src/fleet/failover/fence.rs", "refusals of the leader's entries"),
     ("controller/model/src/fleet/failover/undo.rs", "the adoption of orphans, which only the CLI offers"),

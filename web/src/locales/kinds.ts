@@ -56,6 +56,16 @@ const ENTRIES: { [K in Kind]: KindEntry<K> } = {
   },
   "price-list": { en: ["price list", "Price lists"], fr: ["grille tarifaire", "Grilles tarifaires", "f"] },
   budget: { en: ["budget", "Budgets"], fr: ["budget", "Budgets", "m"], icon: "tag", text: () => import("./budgets") },
+  "notification-channel": {
+    en: ["notification channel", "Notifications"],
+    fr: ["canal de notification", "Notifications", "m"],
+    icon: "M3 11.5h10l-1.2-2V6.3a3.8 3.8 0 0 0-7.6 0v3.2zM6.5 13.8h3",
+    verbs: {
+      en: { "confirm-address": ["confirmed", "confirm"], "send-test": ["tested", "test"] },
+      fr: { "confirm-address": ["confirmé", "confirmer"], "send-test": ["testé", "tester"] },
+    },
+    text: () => import("./channels"),
+  },
   model: { en: ["model", "Models"], fr: ["modèle", "Modèles", "m"] },
   "model-endpoint": {
     en: ["model endpoint", "Model endpoints"],

@@ -43,6 +43,7 @@ const TABLE = {
   certificate: { list: balancers("Certificates"), detail: balancers("CertificateDetail") },
   "ssh-key": { list: tenant("SshKeys"), detail: null },
   budget: { create: tenant("CreateBudget"), panels: tenant("BudgetPanels") },
+  "notification-channel": { create: tenant("CreateChannel"), panels: tenant("ChannelPanels") },
   host: { list: region("Hosts"), detail: region("HostDetail") },
   "provider-network": { panels: region("ProviderNetworkPanels") },
   migration: { list: region("Migrations"), detail: null },

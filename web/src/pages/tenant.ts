@@ -6,6 +6,7 @@ export { Login } from "./account/login";
 export { Account } from "./account/page";
 export { Activity, Audit } from "./activity";
 export { Backups } from "./backups";
+export { ChannelPanels, CreateChannel } from "./channels";
 export { BudgetPanels, CreateBudget } from "./costs/budgets";
 export { Costs } from "./costs/page";
 export { loadDeclaredPages } from "./declared/pages";

@@ -47,6 +47,7 @@ own_verbs! {
     Backup: backup,
     BackupSchedule: backup_schedule,
     Budget: budget,
+    NotificationChannel: channel.visible_alias("notification-channel"),
     Nic: nic.about("Manage network interfaces"),
     NatGateway: nat_gateway.visible_alias("nat"),
     LoadBalancer: load_balancer.visible_alias("lb"),

@@ -66,6 +66,8 @@ impl Tx {
             }
             BatchStep::Unrescue(urn) => self.unrescue(self.instance_for(Operation::Rescue, urn)?),
             BatchStep::Checkpoint { urn, checkpoint } => self.checkpoint_upload(urn, checkpoint),
+            BatchStep::ConfirmAddress(urn) => self.confirm_address(urn),
+            BatchStep::SendTest(urn) => self.send_test(urn),
             BatchStep::RevertEndpoint { urn, reason } => self.revert_endpoint(urn, reason),
             BatchStep::RollBack { urn, boot_volume } => {
                 self.restore_in_place(self.instance_for(Operation::RestoreInPlace, urn)?, boot_volume)

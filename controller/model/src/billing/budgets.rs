@@ -6,7 +6,7 @@ use rempart_api::{Kind, Urn, check_short_name};
 use super::monthly_rate::{MonthlyRate, Pricing};
 use super::price_lists::check_currency;
 use crate::core::explanation::Explanation;
-use crate::core::object::Object;
+use crate::core::object::{EventType, Object};
 use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{Admission, Admitted, Spec, SpecRules, StatusFields, check_range, without};
 use crate::core::state::State;
@@ -58,6 +58,15 @@ impl State {
             Spec::Budget(spec) => Some(Budget { urn: &object.urn, spec }),
             _ => None,
         })
+    }
+
+    /// Returns the alert of a budget above its warning level, with the rate and the amount.
+    pub(crate) fn budget_alert(&self, object: &Object) -> Option<(EventType, String)> {
+        let Spec::Budget(spec) = &object.spec else { return None };
+        let budget = Budget { urn: &object.urn, spec };
+        let rate = budget.rate(self).in_currency(&spec.currency);
+        let event = if rate > budget.limit() { EventType::BudgetExceeded } else { EventType::BudgetWarning };
+        (rate > budget.warning_level()).then(|| (event, format!("{rate} / {}", budget.money(budget.limit()))))
     }
 
     /// Returns whether `owner` is a tenant with a budget that can refuse requests.

@@ -10,6 +10,7 @@ pub(crate) mod inference;
 pub(crate) mod members;
 mod migration;
 pub(crate) mod network;
+mod notifications;
 mod orphans;
 mod replicas;
 mod reports;
@@ -33,6 +34,7 @@ pub use batch::{BatchCommand, BatchOrigin, BatchStep, ExpectedVersion};
 pub use billing::BillingCommand;
 pub use failover::{FailoverCommand, FailoverStep};
 pub use migration::{MigrationCommand, MigrationEvent, MigrationReport};
+pub use notifications::{NotificationCommand, NotificationStep};
 pub use orphans::{AdoptCommand, OrphanAction, OrphanCommand, ReleaseCommand};
 pub use replicas::{AgreedDigest, DigestCommand, UpgradeCommand};
 pub use reports::{
@@ -124,6 +126,8 @@ pub enum Command {
     Member(Box<members::MemberCommand>),
     /// Close a month, or advance the clock.
     Billing(BillingCommand),
+    /// Raise the alerts of a notification channel, or record a delivery.
+    Notification(Box<NotificationCommand>),
 }
 
 /// See [`Command::Found`].

@@ -1,6 +1,7 @@
 //! A stored resource: the client's spec, the control plane's decisions, and the host's reports.
 
 mod backup;
+mod channel;
 mod cpu;
 mod fence;
 mod hardware;
@@ -34,6 +35,7 @@ use super::command::network::{CheckResult, HealthResults, HostUplink};
 use super::spec::Spec;
 use super::transition::Overdue;
 pub use backup::{BackupDetail, BackupDisk, BackupGeneration, RestoredFrom, ScheduleDetail, TargetDetail};
+pub use channel::{AlertKey, ChannelDetail, EventType};
 pub use cpu::{CpuFeatures, CpuModel};
 pub use fence::{BlocklistEntry, Fence, FenceObstacle};
 pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
@@ -305,6 +307,8 @@ pub enum Detail {
     Session(Box<SessionDetail>),
     /// Detail of a model endpoint whose last change has not succeeded, or not yet.
     Endpoint(Box<EndpointRollout>),
+    /// Detail of a notification channel.
+    Channel(Box<ChannelDetail>),
 }
 
 impl Detail {

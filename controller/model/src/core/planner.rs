@@ -45,6 +45,11 @@ pub trait Secrets {
 
     /// Returns an object's spec with its secrets in the clear.
     fn open(&self, object: &Object) -> Option<Spec>;
+
+    /// Returns whether `code` is the one that was sent to the address of a notification channel. Without a key, none is.
+    fn is_confirmation_code(&self, _channel: Uuid, _code: &str) -> bool {
+        false
+    }
 }
 
 /// A workflow of the kind whose spec is `Subject`. The feature of that kind implements it for [`Planner`].

@@ -201,7 +201,7 @@ impl Tx {
             }
             HostAction::Drain(fallback) => {
                 Arc::make_mut(spec).cordoned = true;
-                self.request_drain(detail, fallback);
+                self.request_drain(name.name(), detail, fallback);
             }
             HostAction::Fence => self.confirm_off(name.name(), detail)?,
             HostAction::PowerOff => self.request_power_off(name.name(), detail)?,

@@ -8,16 +8,30 @@ use std::collections::BTreeSet;
 use rempart_api::identity::{AccountKey, ServiceAccountSpec, TokenRevocationSpec};
 use rempart_api::{Kind, Timestamp, Urn};
 
+use crate::core::object::{EventType, Object};
 use crate::core::refusal::{Faults as _, FieldError};
-use crate::core::spec::{Spec, SpecRules, check_text, max_subject_length, without};
+use crate::core::spec::{Admission, Admitted, Spec, SpecRules, check_text, max_subject_length, without};
 use crate::core::state::State;
+use crate::core::tx::Tx;
+use crate::notifications::queue::affected;
 
 const MAX_KEYS: usize = 8;
 /// 32 bytes in base64url.
 const KEY_CHARACTERS: usize = 43;
 
 impl SpecRules for ServiceAccountSpec {
-    without!(secrets, zone, admit, usage, meters, status, explain, dependents);
+    without!(secrets, zone, usage, meters, status, explain, dependents);
+
+    fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {
+        let old = put.old.map_or(&[][..], |old| &old.keys);
+        for (action, keys, others) in [("add-key", &self.keys[..], old), ("revoke-key", old, &self.keys)] {
+            if keys.iter().any(|key| !others.contains(key)) {
+                let account = affected(&object.urn, Some(action.to_owned()));
+                tx.notify(object.urn.tenant(), EventType::CredentialsChanged, &account);
+            }
+        }
+        Ok(put.activate(tx, object))
+    }
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if self.keys.len() > MAX_KEYS {

@@ -9,14 +9,16 @@
 
 use rempart_api::user::{AccountReset, PasskeyInfo, SUBJECT_PREFIX, UserSpec};
 use rempart_api::{Kind, Timestamp, Urn};
+use uuid::Uuid;
 
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::users::{UserCommand, UserEvent};
-use crate::core::object::{Detail, Object, StoredPasskey, UserDetail};
+use crate::core::object::{Detail, EventType, Object, StoredPasskey, UserDetail};
 use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{SpecRules, StatusFields, check_text, without};
 use crate::core::state::State;
 use crate::core::tx::Tx;
+use crate::notifications::queue::affected;
 
 /// The time for which an invitation is valid.
 pub const INVITATION_LIFETIME_MS: i64 = 7 * 24 * 3_600_000;
@@ -225,9 +227,23 @@ impl Tx {
             UserEvent::ReplaceRecoveryCodes(codes) => new.recovery_codes.clone_from(codes),
         }
         new.generation = old.generation.wrapping_add(command.event.ends_sessions().into());
+        self.notify_of_credentials(command, new.invited_by);
         user.detail = Detail::User(Box::new(new));
         self.write(user);
         Ok(Answer::Accepted)
+    }
+
+    /// Notifies the tenants that an account owns or was invited by. A role is not enough, because a tenant can give one to any account.
+    fn notify_of_credentials(&mut self, command: &UserCommand, invited_by: Option<Uuid>) {
+        let (subject, state) = (format!("{SUBJECT_PREFIX}{}", command.urn.name()), &self.state);
+        let tenants = state.of_kind(Kind::Tenant).filter(|tenant| {
+            let name = tenant.urn.name();
+            state.owns(name, &subject) || invited_by == Some(tenant.uid) && state.knows(name, &subject)
+        });
+        let account = affected(&command.urn, Some(command.event.name().to_owned()));
+        for tenant in Vec::from_iter(tenants.map(|tenant| tenant.urn.clone())) {
+            self.notify(tenant.name(), EventType::CredentialsChanged, &account);
+        }
     }
 }
 

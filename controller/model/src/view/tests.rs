@@ -143,10 +143,12 @@ fn populated() -> (World, Vec<Urn>) {
     );
     let budget = Urn::in_tenant(Kind::Budget, "t1", "b");
     world.created(&budget, json!({"amount": 100, "currency": "EUR"}));
+    world.created(&channel("mail"), json!({"email": "a@example.eu"}));
     urns.extend([
         office,
         prices,
         budget,
+        channel("mail"),
         endpoint(),
         in_w1(Kind::NatGateway, "nat"),
         in_w1(Kind::Certificate, "c"),
@@ -242,6 +244,9 @@ fn every_status_matches_its_api_type() {
                 status_round_trip::<rempart_api::provider_network::ProviderNetworkStatus>(&view)
             }
             Kind::Budget => status_round_trip::<rempart_api::billing::BudgetStatus>(&view),
+            Kind::NotificationChannel => {
+                status_round_trip::<rempart_api::notification::NotificationChannelStatus>(&view)
+            }
             Kind::Certificate => status_round_trip::<rempart_api::certificate::CertificateStatus>(&view),
             Kind::SshKey => status_round_trip::<rempart_api::ssh_key::SshKeyStatus>(&view),
             Kind::Snapshot => status_round_trip::<SnapshotStatus>(&view),

@@ -74,6 +74,7 @@ labels!(command_label, COMMANDS, Command {
     User => "user",
     Session => "session",
     Billing => "billing",
+    Notification => "notification",
     Member => "member",
     Download => "download",
     Model => "model",
@@ -120,6 +121,7 @@ labels!(spec_label, SPECS, Spec {
     ProviderNetwork => "provider-network",
     PriceList => "price-list",
     Budget => "budget",
+    NotificationChannel => "notification-channel",
     Session => "session",
 });
 
@@ -425,6 +427,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::uploads::commands())
         .chain(crate::metering::commands())
         .chain([crate::metering::put_budget()])
+        .chain(crate::notifications::commands())
         .map(envelope)
         .collect()
 }

@@ -19,6 +19,7 @@ mod inference;
 mod metering;
 mod migrations;
 mod nat_gateways;
+mod notifications;
 mod provider_networks;
 mod proxies;
 mod rows;

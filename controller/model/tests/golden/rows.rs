@@ -43,6 +43,7 @@ labels!(detail_label, DETAILS, Detail {
     Certificate => "certificate",
     NatGateway => "nat-gateway",
     Session => "session",
+    Channel => "channel",
     Endpoint => "endpoint",
     BackupSchedule => "backup-schedule",
 });
@@ -480,6 +481,7 @@ fn objects() -> Vec<Object> {
     objects.push(crate::metering::row(&objects));
     objects.push(crate::metering::price_list(&objects));
     objects.push(crate::metering::budget_row(&objects));
+    objects.push(crate::notifications::row(&objects));
     objects
 }
 

@@ -305,7 +305,8 @@ impl Log {
                 | Command::User(_)
                 | Command::Session(_)
                 | Command::Member(_)
-                | Command::Billing(_),
+                | Command::Billing(_)
+                | Command::Notification(_),
             ) => note("fill"),
             (Ok(_), Command::Revert(_)) => note("revert"),
             (Ok(_), Command::Unlock(_)) => note("unlock"),

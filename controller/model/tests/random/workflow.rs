@@ -116,6 +116,9 @@ impl World {
         let mut world = World::upgraded();
         world.put(Urn::in_tenant(Kind::InstanceSku, "public", "s2"), json!({"vCPU": 2, "ram": 64}));
         world.put(Urn::global(Kind::BackupTarget, "main"), json!({"place": "/backups"}));
+        // The events of drains and failovers then write this channel.
+        let webhook = json!({"url": "https://example.eu", "signingSecret": "sealed:v1:AAAA"});
+        world.put(Urn::in_tenant(Kind::NotificationChannel, "t1", "hook"), webhook);
         let upload = FillCommand { urn: in_w1(Kind::BlockStorage, "v3"), content: blob(1), encrypted: None };
         world.propose(Command::Fill(upload)).unwrap();
         let image = json!({"blockStorageRef": "workspaces/w1/block-storages/v3", "cpuArchitecture": "amd64"});

@@ -109,9 +109,12 @@ fn expected_permission(caller: &str, kind: Kind, scope_name: &str, operation: Op
         }
         Kind::Image if shared => operates || read,
         _ if shared => operates,
-        Kind::Role | Kind::RoleAssignment | Kind::ServiceAccount | Kind::WorkspaceQuota | Kind::Budget => {
-            full_access
-        }
+        Kind::Role
+        | Kind::RoleAssignment
+        | Kind::ServiceAccount
+        | Kind::WorkspaceQuota
+        | Kind::Budget
+        | Kind::NotificationChannel => full_access,
         Kind::SshKey => full_access || (acme && read && ![OPERATOR, NEIGHBOUR, OUTSIDER].contains(&caller)),
         Kind::Image => planes,
         // The item is called `x`, which is neither `w` nor `v`; a list shows what one may see.

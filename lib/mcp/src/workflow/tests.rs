@@ -22,7 +22,10 @@ fn every_workflow_is_an_action_whose_schema_matches_its_parser() {
     let alternatives = schema["anyOf"].as_array().unwrap();
     for (name, kinds) in Workflow::table().iter().map(|row| (row.name, row.kinds)).filter(|(name, kinds)| {
         !["checkpoint-upload", "edit-routes", "rescue", "unrescue"].contains(name)
-            && !matches!(kinds, [Kind::ModelEndpoint | Kind::LoadBalancer | Kind::NatGateway])
+            && !matches!(
+                kinds,
+                [Kind::ModelEndpoint | Kind::LoadBalancer | Kind::NatGateway | Kind::NotificationChannel]
+            )
     }) {
         let action = action_name(name);
         let alternative = alternatives.iter().find(|one| one["title"] == action).expect(action);

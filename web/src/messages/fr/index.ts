@@ -11,6 +11,7 @@ import failover from "./failover.json";
 import gateway from "./gateway.json";
 import migrations from "./migrations.json";
 import networks from "./networks.json";
+import notifications from "./notifications.json";
 import permissions from "./permissions.json";
 import progress from "./progress.json";
 import providerNetworks from "./provider-networks.json";
@@ -30,6 +31,7 @@ export const messages = {
   ...routing,
   ...balancers,
   ...billing,
+  ...notifications,
   ...certificates,
   ...permissions,
   ...uploads,

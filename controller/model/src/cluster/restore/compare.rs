@@ -57,6 +57,7 @@ impl Tx {
             | Command::User(_)
             | Command::Member(_)
             | Command::Billing(_)
+            | Command::Notification(_)
             | Command::Place(_)
             | Command::Capture(_)
             | Command::WindDown(_)

@@ -111,6 +111,10 @@ pub enum BatchStep {
         /// The progress.
         checkpoint: rempart_api::upload::UploadCheckpoint,
     },
+    /// Confirms the address of a notification channel. The leader has checked the code.
+    ConfirmAddress(Urn),
+    /// Queues a test notification, or the code of an unconfirmed address.
+    SendTest(Urn),
 }
 
 impl BatchStep {
@@ -122,6 +126,8 @@ impl BatchStep {
             | BatchStep::Start(urn)
             | BatchStep::Rescue { urn, .. }
             | BatchStep::Unrescue(urn)
+            | BatchStep::ConfirmAddress(urn)
+            | BatchStep::SendTest(urn)
             | BatchStep::Checkpoint { urn, .. }
             | BatchStep::Resize { urn, .. }
             | BatchStep::RollBack { urn, .. }
@@ -140,6 +146,8 @@ impl BatchStep {
             BatchStep::Rescue { .. } => "rescue",
             BatchStep::Unrescue(_) => "unrescue",
             BatchStep::Checkpoint { .. } => "checkpoint-upload",
+            BatchStep::ConfirmAddress(_) => "confirm-address",
+            BatchStep::SendTest(_) => "send-test",
             BatchStep::ReplaceBootVolume { .. } => "rebuild",
             BatchStep::RollBack { .. } | BatchStep::RevertEndpoint { .. } => "restore",
         }

@@ -61,6 +61,9 @@ pub(crate) trait SpecRules: FieldRules {
         self.meters(state, object)
     }
 
+    /// Validates the form of the secrets as a client has sent them. `check` sees them only sealed.
+    fn check_clear_secrets(&self, _faults: &mut Vec<FieldError>) {}
+
     /// Returns every reference in the spec. A kind adds those that are nested, or that can name several kinds.
     fn links(&self) -> Vec<Link<'_>> {
         self.declared_links()

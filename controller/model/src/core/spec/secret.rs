@@ -35,6 +35,7 @@ impl Spec {
                 check_clear(&mut faults, &pointer, text);
             }
         }
+        self.rules().check_clear_secrets(&mut faults);
         faults.into_result()
     }
 }

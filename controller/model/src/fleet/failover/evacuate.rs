@@ -12,7 +12,7 @@ use super::fence::stale_step;
 use super::undo::UndoObstacle;
 use super::{Evacuation, RecoveryUndo, has_local_data};
 use crate::core::answer::{Answer, Outcome};
-use crate::core::object::{Detail, Object, ObservedState};
+use crate::core::object::{Detail, EventType, Object, ObservedState};
 use crate::core::refusal::Refusal;
 use crate::core::stored_failures::unrecovered_volume_failure;
 use crate::core::tx::Tx;
@@ -63,6 +63,10 @@ impl Tx {
             self.change_object(volume.uid, |tx, volume| tx.rebind(volume, target));
         }
         self.restart_instance(subject, target, outcome);
+        // A volume that has only changed its host is of no concern to its tenant.
+        if outcome != VolumeOutcome::Intact || urn.kind() == Kind::Instance {
+            self.notify_of(outcome.event_type(), urn);
+        }
         // The move may have brought an instance together with a volume that it was waiting for.
         let awaited =
             if let Detail::Instance(instance) = &subject.detail { instance.awaited_volumes() } else { &[] };
@@ -105,6 +109,7 @@ impl Tx {
             });
         }
         self.restart_instance(subject, host, VolumeOutcome::Returned);
+        self.notify_of(VolumeOutcome::Returned.event_type(), &subject.urn);
         Ok(Answer::Accepted)
     }
 
@@ -208,6 +213,15 @@ enum VolumeOutcome {
 }
 
 impl VolumeOutcome {
+    fn event_type(self) -> EventType {
+        match self {
+            Self::Intact => EventType::FailedOver,
+            Self::Returned => EventType::RecoveryUndone,
+            Self::Restored => EventType::DataRestored,
+            Self::Lost => EventType::DataLost,
+        }
+    }
+
     /// Returns the event in the instance's history.
     fn event(self) -> (&'static str, &'static str) {
         match self {

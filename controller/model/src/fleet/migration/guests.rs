@@ -10,7 +10,9 @@ use super::apply::history_event;
 use super::{MigrationPlan, is_left_by_drain};
 use crate::compute::Mobility;
 use crate::core::conflicts::{Decision, Operation};
-use crate::core::object::{Detail, DrainDetail, HostDetail, MigrationDetail, Object, PendingChange};
+use crate::core::object::{
+    Detail, DrainDetail, EventType, HostDetail, MigrationDetail, Object, PendingChange,
+};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Admitted;
 use crate::core::tx::Tx;
@@ -90,7 +92,16 @@ impl Tx {
     }
 
     /// Begins a drain, or gives the resources that it has given up on another chance.
-    pub(crate) fn request_drain(&self, host: &mut HostDetail, fallback: DrainFallback) {
+    pub(crate) fn request_drain(&mut self, name: &str, host: &mut HostDetail, fallback: DrainFallback) {
+        if host.drain.is_none() {
+            let instances = self
+                .state
+                .on_host(name)
+                .filter(|object| object.urn.kind() == Kind::Instance && !object.is_deleting());
+            for urn in Vec::from_iter(instances.map(|instance| instance.urn.clone())) {
+                self.notify_of(EventType::MaintenanceStarted, &urn);
+            }
+        }
         let (stopped, reasons) =
             host.drain.take().map(|drain| (drain.stopped, drain.reasons)).unwrap_or_default();
         host.drain = Some(Box::new(DrainDetail { since: self.now, fallback, stopped, reasons }));
@@ -125,6 +136,7 @@ impl Tx {
         self.write(host);
         let message = "The operator shut the guest down for maintenance of its host. It will be started again afterwards.";
         self.record_event(&mut object, ("StoppedForMaintenance", message));
+        self.notify_of(EventType::StoppedForMaintenance, &object.urn);
         self.set_power(object, false, false)
     }
 }

@@ -24,6 +24,16 @@ impl Object {
     pub fn certificate_expiry(&self) -> Option<Timestamp> {
         facts(self).map(|facts| facts.expires_at)
     }
+
+    /// Returns the end of a certificate's validity if that is near or past, and no renewal can be expected.
+    pub(crate) fn endangered_expiry(&self, now: Timestamp) -> Option<Timestamp> {
+        let expiry = self.certificate_expiry()?;
+        // An automatic certificate may live for only a few days, so it gets half of its time for renewals first.
+        let renewing_ms =
+            self.issued_certificate().map(|issued| (expiry.unix_ms() - issued.renew_at.unix_ms()) / 2);
+        let period_ms = renewing_ms.map_or(WARNING_PERIOD_MS, |ms| ms.min(WARNING_PERIOD_MS));
+        (expiry.unix_ms() - now.unix_ms() <= period_ms).then_some(expiry)
+    }
 }
 
 impl State {

@@ -180,3 +180,17 @@ fn exceeded_budget_prevents_neither_failover_nor_migration() {
         ("on".to_owned(), &json!("11.00"))
     );
 }
+
+#[test]
+fn failover_of_a_host_is_one_notification_for_each_tenant() {
+    let mut world = World::for_failover(3);
+    world.run_in_ceph("db", "h1");
+    world.subscribe();
+    world.disconnect("h1");
+    world.blocklist("h1");
+    world.evacuate("h1");
+    let sent = world.deliver("hook");
+    assert!(sent == ["failover.completed db vm"] || sent == ["failover.completed vm db"], "{sent:?}");
+    world.clock += 600_000;
+    assert_eq!(world.deliver("hook"), [""; 0], "the host has none of the tenant's instances any more");
+}

@@ -1,0 +1,73 @@
+"""Runs a mail server and a webhook receiver, and prints a line of JSON for each message.
+
+Arguments: the SMTP port, the HTTP port, and a directory with tls.crt and tls.key. The file `secret` there verifies signatures.
+"""
+
+import base64
+import email
+import email.policy
+import hmac
+import json
+import ssl
+import sys
+import threading
+import time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+from aiosmtpd.controller import Controller
+from aiosmtpd.smtp import AuthResult
+
+smtp_port, http_port, directory = int(sys.argv[1]), int(sys.argv[2]), Path(sys.argv[3])
+seen = set()
+
+
+def report(**fields):
+    sys.stdout.write(json.dumps(fields) + "\n")
+    sys.stdout.flush()
+
+
+class Mailboxes:
+    async def handle_RCPT(self, server, session, envelope, address, options):
+        if address.startswith("nobody@"):
+            return "550 mailbox unknown on internal-mail-host"
+        envelope.rcpt_tos.append(address)
+        return "250 OK"
+
+    async def handle_DATA(self, server, session, envelope):
+        message = email.message_from_bytes(envelope.content, policy=email.policy.strict)
+        report(to=envelope.rcpt_tos, subject=message["subject"], id=message["message-id"], body=message.get_content())
+        return "250 OK"
+
+
+class Webhook(BaseHTTPRequestHandler):
+    def do_POST(self):
+        body = self.rfile.read(int(self.headers["content-length"]))
+        id, sent_at = self.headers["webhook-id"], self.headers["webhook-timestamp"]
+        key = base64.b64decode((directory / "secret").read_text().removeprefix("whsec_"))
+        expected = base64.b64encode(hmac.digest(key, f"{id}.{sent_at}.".encode() + body, "sha256")).decode()
+        is_signed = self.headers["webhook-signature"] == f"v1,{expected}" and abs(time.time() - int(sent_at)) < 300
+        is_first = id not in seen
+        seen.add(id)
+        report(path=self.path, id=id, signed=is_signed, body=json.loads(body))
+        if self.path == "/hang" and is_first:
+            threading.Event().wait()
+        self.send_response({"/redirect": 307, "/flaky": 503 if is_first else 204}.get(self.path, 204))
+        self.send_header("location", f"http://169.254.169.254:{http_port}/forbidden")
+        self.end_headers()
+
+    def log_message(self, *arguments):
+        pass
+
+
+def authenticate(server, session, envelope, mechanism, data):
+    return AuthResult(success=(data.login, data.password) == (b"cloud", b"p@ss"))
+
+
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+context.load_cert_chain(directory / "tls.crt", directory / "tls.key")
+options = dict(tls_context=context, require_starttls=True, auth_required=True, authenticator=authenticate)
+Controller(Mailboxes(), hostname="127.0.0.1", port=smtp_port, ready_timeout=120, **options).start()
+server = ThreadingHTTPServer(("0.0.0.0", http_port), Webhook)
+report(ready=True)
+server.serve_forever()
