@@ -4,6 +4,11 @@
 //!   GET .../v1/entries                   all entries, for operators
 //!   GET .../v1/tenants/TENANT/entries    entries about a tenant's resources, for its owners
 //! ```
+//!
+//! [`tree`] has the routes that verify the trail, and [`activity`] has SECA's view of it.
+
+pub mod activity;
+pub mod tree;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

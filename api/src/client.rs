@@ -20,6 +20,7 @@ use crate::{Problem, ProblemType, Provider, ResourceView, Urn};
 
 mod additions;
 mod aliases;
+mod audit;
 mod auth;
 mod billing;
 mod cluster;

@@ -17,11 +17,13 @@ use crate::fleet::DeadHostTime;
 use crate::http::StatusTable;
 
 mod acme;
+mod audit;
 mod backup;
 mod identity;
 mod notifications;
 
 pub use acme::AcmeOptions;
+pub use audit::LogServerOptions;
 pub use backup::{BackupArgs, BackupKey, RestoreArgs, VolumeKey};
 pub use notifications::NotificationOptions;
 
@@ -166,6 +168,9 @@ pub struct RunArgs {
     /// Retention of the audit trail in this controller's database, in days; unlimited by default.
     #[arg(long, env = "REMPART_AUDIT_DAYS", value_parser = value::number::<u64>(1..=36_500))]
     pub audit_days: Option<u64>,
+    /// The log server.
+    #[command(flatten)]
+    pub log_server: LogServerOptions,
     /// Scale of operation deadlines, as a percentage of the values in docs/operating/deadlines.md; must be the same on every
     /// controller.
     #[arg(
@@ -297,6 +302,7 @@ impl RunArgs {
     pub fn check(&self) -> Result<(), (&'static str, String)> {
         self.members().map_err(|why| ("peers", why))?;
         self.certificates.check()?;
+        self.log_server.client().map_err(|error| ("audit-syslog", format!("{error:#}")))?;
         if self.notifications.smtp_url.is_some() && self.notifications.smtp_from.is_none() {
             return Err((
                 "smtp-from",

@@ -1,5 +1,8 @@
 //! `rempart audit`: shows requests and their outcomes. Administrators see their tenant's entries; operators see all.
 
+mod replay;
+mod verify;
+
 use rempart_api::Timestamp;
 use rempart_api::audit::{AuditEntry, AuditQuery};
 
@@ -20,8 +23,10 @@ Examples: rempart audit --about instances/web-1
 Entries are listed newest first. Administrators see the requests for their tenant's resources; operators see
 all.")]
 pub(crate) struct Audit {
+    #[command(subcommand)]
+    command: Option<verify::Command>,
     /// Show the entries of the whole installation (operators only)
-    #[arg(long)]
+    #[arg(long, global = true)]
     all_tenants: bool,
     /// Show entries since this time: 90m, 12h, 7d, or a date and time
     #[arg(long, value_name = "TIME", value_parser = parse_since)]
@@ -66,6 +71,9 @@ pub(crate) async fn run(session: &Session<'_>, audit: &Audit) -> Result<()> {
             return Err(missing.next("Pass -t TENANT or --all-tenants"));
         }
     };
+    if let Some(command) = &audit.command {
+        return Box::pin(verify::run(session, tenant, command)).await;
+    }
     let mut query = AuditQuery {
         before: None,
         since: audit.since,

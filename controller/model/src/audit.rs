@@ -1,14 +1,19 @@
-//! Describes what a PUT has changed, so that the audit trail can say more than "put". It names resources, and never holds values.
+//! The model's part of the audit trail: its checkpoints, and what a PUT has changed. That names resources, and never holds values.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use rempart_api::audit::AuditChange;
 use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::{Kind, StringMap, Urn};
 
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::AuditCommand;
 use crate::core::object::Object;
+use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::State;
+use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 
 /// The kinds that instances and NICs attach.
@@ -24,6 +29,35 @@ const DESCRIBED_FIELDS: [&str; 7] = [
     "securityGroupRefs",
     "sizeGB",
 ];
+
+impl Tx {
+    pub(crate) fn record_audit(&mut self, command: &AuditCommand) -> Outcome {
+        match command {
+            // The replica writes their rows.
+            AuditCommand::Refused(_) => {}
+            AuditCommand::Checkpoint(checkpoint, tree) => {
+                let audit = Arc::make_mut(&mut self.state.core.audit);
+                // Several controllers may sign at once, and only the first may continue the tree.
+                if checkpoint.start != audit.tree {
+                    return Err(Refusal::conflict("another checkpoint was signed meanwhile"));
+                }
+                if audit.checkpoint.replace(checkpoint.clone()).is_none() {
+                    audit.first_index = checkpoint.first_index;
+                }
+                audit.tree = tree.clone();
+            }
+            AuditCommand::Stream(stream) => Arc::make_mut(&mut self.state.core.audit).stream = stream.clone(),
+        }
+        Ok(Answer::Done)
+    }
+}
+
+impl State {
+    /// Returns whether a recent request has reached the log, and therefore has its own audit row.
+    pub fn has_answered(&self, request_id: uuid::Uuid) -> bool {
+        self.answers.contains_key(&request_id)
+    }
+}
 
 /// Returns the effects of the PUT that turned `before` into `after`. `state` is the state after it.
 pub fn audit_changes(state: &State, before: Option<&Object>, after: &Object) -> Vec<AuditChange> {
@@ -88,6 +122,25 @@ mod tests {
             resource.map(|urn| format!(" {}", urn.rsplit('/').next().unwrap())).unwrap_or_default()
         };
         changes.into_iter().map(|change| change.action + &name(change.resource)).collect()
+    }
+
+    #[test]
+    fn checkpoint_must_continue_the_last_one() {
+        use rempart_api::audit::tree::{AuditCheckpoint, CompactTree};
+        let mut world = World::for_workflows();
+        let mut sign = |from: u64, to: u64| {
+            let [start, tree] = [from, to].map(|size| CompactTree { size, subtrees: Vec::new() });
+            let checkpoint = AuditCheckpoint {
+                at: world.state.core.clock,
+                start,
+                first_index: from + 7,
+                end_index: to + 7,
+                note: String::new(),
+            };
+            world.apply(crate::Command::Audit(Box::new(AuditCommand::Checkpoint(checkpoint, tree)))).is_ok()
+        };
+        assert_eq!([sign(1, 2), sign(0, 2), sign(0, 3), sign(2, 3)], [false, true, false, true]);
+        assert_eq!((world.state.core.audit.first_index, world.state.core.audit.end_index()), (7, 10));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use rempart_api::audit::activity;
 use rempart_api::{Metadata, MetadataVariant, Phase, Provider, ResourceView, Status, Urn};
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
@@ -153,7 +154,11 @@ fn spec<'a>(object: &'a Object, show: ViewOptions<'_>) -> SpecView<'a> {
                 .iter()
                 .map(|provider| rempart_api::region::RegionProvider {
                     name: (*provider).to_owned(),
-                    version: Provider::from_name(provider).map_or("v1", Provider::version).to_owned(),
+                    version: match *provider {
+                        activity::PROVIDER => activity::VERSION,
+                        _ => Provider::from_name(provider).map_or("v1", Provider::version),
+                    }
+                    .to_owned(),
                     url: format!("{}/providers/{provider}", show.public_url),
                 })
                 .collect();

@@ -1,14 +1,14 @@
 //! Audit records of refused calls, bounded regardless of the request rate.
 //!
-//! Accepted changes are rows of the replicated history. A refusal must not be: a caller without permissions could fill every
-//! controller's disk. It is instead a line in this replica's journal ([`journal`]), and a log line with the target `audit`, which
-//! can be shipped elsewhere. At most [`MAX_LINES_PER_SECOND`] per second are written for each class, so a flood of one class cannot hide another;
+//! Each refusal is a line in this replica's journal ([`journal`]), and a log line with the target `audit`, which can be shipped
+//! elsewhere. [`trail`] selects those that also enter the replicated audit trail. At most [`MAX_LINES_PER_SECOND`] per second are written for each class, so a flood of one class cannot hide another;
 //! the excess is counted, and the count is written with the next refusal.
 //!
 //! Deliberately absent: bodies and queries (they may hold secrets), and reads of missing resources. The error message goes only to
 //! the log; the journal records the caller and the request.
 
 mod journal;
+mod trail;
 
 use std::collections::BTreeMap;
 use std::io;

@@ -76,6 +76,7 @@ where
     let (id, subject) = (Uuid::now_v7(), Arc::default());
     let context = RequestContext { settings: settings.clone(), id, interface, reads, peer, subject };
     let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+    let (uri, has_token) = (request.uri().clone(), request.headers().contains_key(header::AUTHORIZATION));
     let for_assistant = is_for_assistant(&request);
     let measure = RequestTimer::begin(&method, form);
     let span = tracing::info_span!(
@@ -102,6 +103,9 @@ where
                     why,
                 };
                 settings.refusals.record(&refused);
+                if let Some(call) = refused.for_trail(uri.query().unwrap_or_default(), has_token) {
+                    settings.refusal_recorder.record(call);
+                }
             }
             response
         }),

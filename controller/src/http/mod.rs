@@ -5,6 +5,7 @@
 
 mod assistant;
 mod audit;
+mod audit_trail;
 mod backup;
 mod billing;
 mod body;
@@ -51,7 +52,7 @@ use rempart_api::action::InstanceAction;
 use rempart_model::{HostAction, message};
 use uuid::Uuid;
 
-use crate::audit_trail::AuditTrail;
+use crate::audit_trail::{AuditTrail, AuditTree, RefusalRecorder};
 use crate::auth::{Authenticator, Principal};
 use crate::backup::Backups;
 use crate::blob::Blobs;
@@ -86,6 +87,10 @@ pub struct HttpSettings {
     pub backups: Backups,
     /// Reads the audit trail.
     pub audit_trail: AuditTrail,
+    /// Signs the audit trail, and serves its leaves.
+    pub audit_tree: AuditTree,
+    /// Adds refused requests to the audit trail.
+    pub refusal_recorder: RefusalRecorder,
     /// Computes statements.
     pub statements: crate::statements::Statements,
     /// Bytes of images on the controllers' disks.

@@ -24,6 +24,7 @@ use super::{body, console};
 
 mod actions;
 mod assistant;
+mod audit;
 mod billing;
 mod cluster;
 mod download;
@@ -64,6 +65,7 @@ pub(super) fn document() -> Value {
     download::add(&mut paths);
     events::add(&mut paths, &mut schemas);
     operate::add(&mut paths, &mut schemas);
+    audit::add(&mut paths, &mut schemas);
     billing::add(&mut paths, &mut schemas);
     assistant::add(&mut paths);
     dry_run::add(&mut paths, &mut schemas);

@@ -102,7 +102,7 @@ impl SubPath {
         SubPath::Unlock,
     ];
 
-    fn as_str(self) -> &'static str {
+    pub(super) fn as_str(self) -> &'static str {
         match self {
             SubPath::Start => "start",
             SubPath::Stop => "stop",

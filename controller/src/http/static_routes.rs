@@ -16,9 +16,9 @@ use rempart_api::{self as api, Provider};
 use super::session::logins;
 use super::users::{ceremonies, confirmation, invitations, members};
 use super::{
-    HttpSettings, assistant, backup, billing, cluster, console, distributions, docs, download, dry_run,
-    events, fleet_network, instance_metrics, manual, openapi, operate, session, sign_in, upload, users,
-    web_console, workflow,
+    HttpSettings, assistant, audit_trail, backup, billing, cluster, console, distributions, docs, download,
+    dry_run, events, fleet_network, instance_metrics, manual, openapi, operate, session, sign_in, upload,
+    users, web_console, workflow,
 };
 use builder::{StaticRoute, at, public};
 
@@ -141,8 +141,16 @@ pub(super) static TABLE: LazyLock<Vec<StaticRoute>> = LazyLock::new(|| {
         at(api::fleet_network::CHECK_PATH).post(Operators, fleet_network::start_check),
         at(operate::STATUS).get(Operators, operate::show_status),
         at(operate::PLACEMENTS).get(Operators, operate::list_placements),
-        at(operate::AUDIT).get(Operators, operate::read_audit),
-        at(operate::TENANT_AUDIT).get(Administrators, operate::read_audit),
+        at(audit_trail::AUDIT).get(Operators, audit_trail::list_entries),
+        at(audit_trail::TENANT_AUDIT).get(Administrators, audit_trail::list_entries),
+        at(api::audit::tree::TREE).get(Operators, audit_trail::show_tree),
+        at(api::audit::tree::TENANT_TREE).get(Administrators, audit_trail::show_tree),
+        at(api::audit::tree::LEAVES).get(Operators, audit_trail::list_leaves),
+        at(api::audit::tree::TENANT_LEAVES).get(Administrators, audit_trail::list_leaves),
+        at(api::audit::tree::CHECKPOINTS).post(Operators, audit_trail::sign),
+        at(api::audit::activity::PATH)
+            .with_resource_statuses()
+            .get(Administrators, audit_trail::list_activity),
         at(api::billing::PRICES).get(Authenticated, billing::list_prices),
         at(api::billing::TENANT_STATEMENT).get(Administrators, billing::show_statement),
         at(api::billing::TENANT_LINES).get(Administrators, billing::export_lines),

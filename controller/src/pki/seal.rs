@@ -45,6 +45,7 @@ pub struct Sealer {
     acme_accounts: hmac::Key,
     passwords: hmac::Key,
     tpms: hmac::Key,
+    checkpoints: [u8; ROOT_BYTES],
 }
 
 impl std::fmt::Debug for Sealer {
@@ -98,6 +99,7 @@ impl Sealer {
                 acme_accounts: hmac::Key::new(hmac::HMAC_SHA256, &derived("ACME accounts")?),
                 passwords: hmac::Key::new(hmac::HMAC_SHA256, &derived("initial passwords")?),
                 tpms: hmac::Key::new(hmac::HMAC_SHA256, &derived("TPM states")?),
+                checkpoints: derived("audit checkpoints")?,
             })
         };
         keys().ok_or_else(|| "cannot derive keys from the root key".to_owned())
@@ -138,6 +140,11 @@ impl Sealer {
     /// Verifies the MAC of `text` in constant time.
     pub fn is_mark(&self, text: &[u8], mark: &[u8]) -> bool {
         hmac::verify(&self.macs, text, mark).is_ok()
+    }
+
+    /// Returns the seed of the key that signs the checkpoints of the audit trail.
+    pub fn checkpoint_seed(&self) -> &[u8; ROOT_BYTES] {
+        &self.checkpoints
     }
 
     /// Derives the code that confirms the address of a notification channel. Its 64 bits are too many to guess through the API.

@@ -6,8 +6,8 @@ use rempart_api::Kind;
 use rempart_api::session::SessionClient;
 use rempart_api::user::SUBJECT_PREFIX;
 use rempart_model::{
-    ApplyResult, BatchOrigin, BillingCommand, Command, Envelope, FailoverStep, MemberEvent, NetworkCommand,
-    Object, ReplicaIntent, SessionCommand, State, UserEvent, audit_changes,
+    ApplyResult, AuditCommand, BatchOrigin, BillingCommand, Command, Envelope, FailoverStep, MemberEvent,
+    NetworkCommand, Object, RefusedCall, ReplicaIntent, SessionCommand, State, UserEvent, audit_changes,
 };
 
 use super::to_text;
@@ -50,7 +50,11 @@ pub(super) fn audit_rows(
     state: &State,
 ) -> Vec<AuditRow> {
     let (outcome, at_ms) = (&applied.outcome, state.core().clock.unix_ms());
+    let log_index = i64::try_from(index).unwrap_or(i64::MAX);
     let actions: Vec<(&str, String)> = match &envelope.command {
+        Command::Audit(command) if outcome.is_ok() => {
+            return rows_about_the_trail(log_index, envelope, command, state);
+        }
         // A refused batch changed nothing, and is planned again.
         Command::Batch(_) if outcome.is_err() => Vec::new(),
         Command::Batch(batch) => {
@@ -102,7 +106,7 @@ pub(super) fn audit_rows(
     let changes: BTreeMap<_, _> =
         written.map(|(before, after)| (after.urn.to_string(), audit_changes(state, before, after))).collect();
     let row = |((action, subject), ordinal): ((&str, String), i32)| AuditRow {
-        log_index: i64::try_from(index).unwrap_or(i64::MAX),
+        log_index,
         ordinal,
         at_ms,
         request_id: envelope.request_id,
@@ -119,6 +123,46 @@ pub(super) fn audit_rows(
         subject,
     };
     actions.into_iter().zip(0..).map(row).collect()
+}
+
+/// Returns the rows of refused requests, or the row of a checkpoint.
+fn rows_about_the_trail(
+    log_index: i64,
+    envelope: &Envelope,
+    command: &AuditCommand,
+    state: &State,
+) -> Vec<AuditRow> {
+    let at_ms = state.core().clock.unix_ms();
+    match command {
+        AuditCommand::Refused(calls) => {
+            let row = |(call, ordinal): (&RefusedCall, i32)| AuditRow {
+                log_index,
+                ordinal,
+                at_ms,
+                request_id: call.request_id,
+                actor: call.actor.clone(),
+                action: call.action.clone(),
+                subject: call.subject.clone(),
+                outcome: format!(
+                    r#"{{"accepted":false,"refusal":{{"detail":{}}},"status":{}}}"#,
+                    to_text(&call.reason),
+                    call.status
+                ),
+            };
+            calls.iter().filter(|call| !state.has_answered(call.request_id)).zip(0..).map(row).collect()
+        }
+        AuditCommand::Checkpoint(checkpoint, tree) => vec![AuditRow {
+            log_index,
+            ordinal: 0,
+            at_ms,
+            request_id: envelope.request_id,
+            actor: envelope.actor.clone(),
+            action: AuditRow::CHECKPOINT.to_owned(),
+            subject: format!("{} entries", tree.size),
+            outcome: format!(r#"{{"accepted":true,"checkpoint":{}}}"#, to_text(checkpoint)),
+        }],
+        AuditCommand::Stream(_) => Vec::new(),
+    }
 }
 
 /// Returns the action and subject of a single command. Routine host reports have none: they are observations, not actions.
@@ -230,6 +274,7 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
         },
         Command::Billing(BillingCommand::Tick)
         | Command::Notification(_)
+        | Command::Audit(_)
         | Command::HostAddresses(_)
         | Command::HostSeen(_)
         | Command::Report(_)

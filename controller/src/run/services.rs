@@ -9,7 +9,7 @@ use rempart_model::ClusterVersion;
 use tokio::sync::watch;
 
 use super::core::Core;
-use crate::audit_trail::AuditTrail;
+use crate::audit_trail::{AuditTrail, AuditTree, RefusalRecorder};
 use crate::auth::Authenticator;
 use crate::backup::Backups;
 use crate::blob::{self, Blobs};
@@ -145,7 +145,15 @@ impl Services {
             authenticator: authenticator.clone(),
             service: service.clone(),
             backups,
+            audit_tree: AuditTree::new(
+                audit_trail.clone(),
+                service.clone(),
+                replica.clone(),
+                keys.cluster.cluster_id,
+                &keys.sealer,
+            ),
             audit_trail,
+            refusal_recorder: RefusalRecorder::default(),
             statements: Statements::new(store.clone(), projection.flushed()),
             blobs: blobs.clone(),
             uploads: http::Uploads::new(

@@ -116,6 +116,7 @@ impl RunningController {
         if let Some(days) = settings.audit_days {
             background.spawn("audit trail trimming", history::trim(store.clone(), days));
         }
+        spawn_audit_tasks(&mut background, settings, &node, &replica, &services)?;
         let authenticator = services.authenticator.clone();
         background.spawn("issuer key refresh", async move { authenticator.refresh_keys_forever().await });
         let founding = FoundingSettings {
@@ -375,4 +376,24 @@ fn notifier(
         limits: DeliveryLimits::new(options.emails_per_hour).into(),
         public_url: services.http.public_url.clone(),
     }
+}
+
+/// Starts the tasks that add refused requests to the audit trail, sign it and stream it.
+fn spawn_audit_tasks(
+    background: &mut BackgroundTasks,
+    settings: &RunArgs,
+    node: &Node,
+    replica: &Replica,
+    Services { http, service, .. }: &Services,
+) -> anyhow::Result<()> {
+    let stream = http.audit_trail.clone().stream(
+        settings.log_server.client()?,
+        node.clone(),
+        replica.clone(),
+        service.clone(),
+    );
+    background.spawn("audit stream", stream);
+    background.spawn("audit checkpoints", http.audit_tree.clone().sign_periodically(node.clone()));
+    background.spawn("refusal recorder", http.refusal_recorder.clone().run(service.clone()));
+    Ok(())
 }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use rempart_api::billing::{Month, Treatment};
 use rempart_api::cluster::{ExposureReport, MachineReport, ReplicaList};
 use rempart_model::{
-    Command, Envelope, Message, NetworkCommand, Refusal, RefusalClass, ReplicaCommand, ReplicaIntent,
-    ResumeCommand, State, message,
+    AuditCommand, ClusterVersion, Command, Envelope, Message, NetworkCommand, Refusal, RefusalClass,
+    ReplicaCommand, ReplicaIntent, ResumeCommand, State, message,
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -20,8 +20,9 @@ use uuid::Uuid;
 use super::accounts::check_proof;
 use super::error::{Fault, ServiceError};
 use super::{CALL_TIMEOUT, Caller, Service};
+use crate::auth::Proof;
 use crate::raft::{Proposal, TransferError};
-use crate::replica::now;
+use crate::replica::{mint, now};
 
 mod reports;
 mod slow_peers;
@@ -72,6 +73,8 @@ pub enum ClusterCall {
     Network(NetworkCommand),
     /// Closes a month, with a decision on its unobserved periods.
     CloseMonth(Month, Treatment),
+    /// Adds to the audit trail, on behalf of a controller. No route lets a client choose this call.
+    Audit(Box<AuditCommand>),
     /// Lets a restored cluster accept writes again.
     Resume {
         /// Hosts that are not waited for.
@@ -130,6 +133,18 @@ impl Service {
             }
             other => other,
         }
+    }
+
+    /// Writes a command of the audit trail to the log, from any controller.
+    ///
+    /// # Errors
+    /// A refusal, or a control plane fault.
+    pub async fn record_audit(&self, command: AuditCommand) -> Result<(), ServiceError> {
+        // An older controller could not read the entry.
+        self.inner.replica.state().check_version(ClusterVersion::WITH_AUDIT_TREE)?;
+        let caller = Caller { subject: "system".to_owned(), proof: Proof::default(), operates: false };
+        let request = ClusterRequest { id: mint(), caller, call: ClusterCall::Audit(Box::new(command)) };
+        Box::pin(self.cluster(request)).await.map(drop)
     }
 
     /// Lists the controllers from local knowledge, without a leader.
@@ -194,11 +209,16 @@ impl Service {
         }
         self.linearize().await?;
         let state = self.inner.replica.state();
-        check_proof(&state, &request.caller)?;
-        if !request.caller.operates {
-            return Err(ServiceError::Forbidden);
+        if !matches!(request.call, ClusterCall::Audit(_)) {
+            check_proof(&state, &request.caller)?;
+            if !request.caller.operates {
+                return Err(ServiceError::Forbidden);
+            }
         }
         match &request.call {
+            ClusterCall::Audit(command) => {
+                self.propose_change(request, Command::Audit(command.clone())).await
+            }
             ClusterCall::List => Ok(ClusterReply::Replicas(self.replicas(&state).await.into())),
             ClusterCall::Resume { without } => {
                 let command = Command::Resume(ResumeCommand { without: without.clone() });

@@ -84,6 +84,7 @@ static ADVERTISED_PROVIDERS: LazyLock<Vec<&str>> = LazyLock::new(|| {
         rempart_api::action::PROVIDER,
         rempart_api::audit::PROVIDER,
         rempart_api::workflow::PROVIDER,
+        rempart_api::audit::activity::PROVIDER,
     ];
     Provider::all().map(Provider::name).chain(without_resources).collect()
 });

@@ -15,8 +15,6 @@ use super::{COMMIT_TIMEOUT, OpenDatabase, Store, StoreError, commit};
 
 /// Rows deleted per trim.
 const TRIM_ROWS: i64 = 1000;
-/// The action of the marker row that replaces trimmed rows.
-const TRIMMED: &str = "trimmed";
 
 pub(super) async fn record_gaps(
     connection: &mut PgConnection,
@@ -119,7 +117,7 @@ impl Store {
                 .await
                 .map_err(endpoint.failed("read the audit trail"))?;
         let trimmed_up_to =
-            oldest.filter(|(_, action)| action == TRIMMED).map(|(upto, _)| upto.cast_unsigned());
+            oldest.filter(|(_, action)| action == AuditRow::TRIMMED).map(|(upto, _)| upto.cast_unsigned());
         let trimmed = trimmed_up_to.is_some_and(|upto| upto >= first);
         if let Some(upto) = trimmed_up_to.filter(|upto| *upto > complete_to) {
             found.push(trim_marker(complete_to, upto, 0));
@@ -154,7 +152,7 @@ impl Store {
 
 /// Builds the marker row, at entry `at`, that replaces the trimmed rows up to entry `upto`.
 fn trim_marker(at: u64, upto: u64, at_ms: i64) -> AuditRow {
-    AuditRow::marker(at, at_ms, Uuid::nil(), TRIMMED, format!("audit trail up to entry {upto}"))
+    AuditRow::marker(at, at_ms, Uuid::nil(), AuditRow::TRIMMED, format!("audit trail up to entry {upto}"))
 }
 
 async fn trim(session: &Session, before_ms: i64) -> Result<bool, StoreError> {
@@ -169,7 +167,7 @@ async fn trim(session: &Session, before_ms: i64) -> Result<bool, StoreError> {
     )
     .bind(before_ms)
     .bind(TRIM_ROWS)
-    .bind(TRIMMED)
+    .bind(AuditRow::TRIMMED)
     .fetch_optional(&mut *trimming)
     .await
     .map_err(failed())?;

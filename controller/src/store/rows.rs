@@ -147,6 +147,11 @@ pub struct AuditRow {
 }
 
 impl AuditRow {
+    /// The action of the marker row that replaces trimmed rows.
+    pub const TRIMMED: &str = "trimmed";
+    /// The action of a row that holds a checkpoint.
+    pub const CHECKPOINT: &str = "sign-checkpoint";
+
     /// Creates a marker row at entry `log_index` that replaces absent rows. `by` identifies its origin, and is stored as the request
     /// id.
     pub fn marker(log_index: u64, at_ms: i64, origin: Uuid, action: &str, subject: String) -> AuditRow {

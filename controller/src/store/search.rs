@@ -54,6 +54,25 @@ impl Store {
             .unwrap_or_else(|_| Err(endpoint.too_slow("search the audit trail", SEARCH_TIMEOUT)))
     }
 
+    /// Returns the first few rows that hold a checkpoint, from log index `from` on.
+    ///
+    /// # Errors
+    /// If Postgres cannot be read.
+    pub async fn checkpoint_rows(&self, from: u64) -> Result<Vec<AuditRow>, StoreError> {
+        let OpenDatabase { session, readers, .. } = self.opened()?;
+        let failed = || session.endpoint().failed("read the checkpoints of the audit trail");
+        let rows = sqlx::query(
+            "SELECT log_index, ordinal, at_ms, request_id, actor, action, subject, outcome::text FROM audit \
+             WHERE log_index >= $1 AND action = $2 ORDER BY log_index, ordinal LIMIT 3",
+        )
+        .bind(i64::try_from(from).unwrap_or(i64::MAX))
+        .bind(AuditRow::CHECKPOINT)
+        .fetch_all(readers)
+        .await
+        .map_err(failed())?;
+        rows.iter().map(audit_row).collect::<Result<_, _>>().map_err(failed())
+    }
+
     async fn search(&self, search: &AuditSearch) -> Result<AuditSearchPage, StoreError> {
         let OpenDatabase { session, readers, .. } = self.opened()?;
         let failed = || session.endpoint().failed("search the audit trail");

@@ -19,7 +19,7 @@ use crate::calls::callers::{KEY, OPERATOR, SERVICE_ACCOUNT, Token};
 use crate::calls::plan::{Call, Operation};
 
 /// Providers of the region document.
-const ADVERTISED: [&str; 24] = [
+const ADVERTISED: [&str; 25] = [
     "seca.region",
     "seca.authorization",
     "seca.workspace",
@@ -44,6 +44,7 @@ const ADVERTISED: [&str; 24] = [
     "rempart.compute",
     "rempart.audit",
     "rempart.workflow",
+    "seca.activitylog",
 ];
 
 /// An expected response.

@@ -180,8 +180,11 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ("rempart.cluster", false, "backup" | "network" | "resume" | "status", "") => AccessClass::Operators,
         ("rempart.cluster", false, "network", "check") => AccessClass::Operators,
         ("rempart.fleet", false, "placements", "") => AccessClass::Operators,
-        ("rempart.audit", false, "entries", "") if path.contains("{tenant}") => AccessClass::Administration,
-        ("rempart.audit", false, "entries", "") => AccessClass::Operators,
+        ("rempart.audit", false, "entries" | "tree" | "leaves", "") if path.contains("{tenant}") => {
+            AccessClass::Administration
+        }
+        ("rempart.audit", false, "entries" | "tree" | "leaves" | "checkpoints", "") => AccessClass::Operators,
+        ("seca.activitylog", true, "activity-logs", "") => AccessClass::Administration,
         ("rempart.identity", false, "users", "" | "/invitation") => AccessClass::Operators,
         ("rempart.identity", false, "onboarding", "") => AccessClass::Operators,
         ("rempart.identity", false, "members", "") if operation.method == "get" => {

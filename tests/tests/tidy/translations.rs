@@ -36,6 +36,7 @@ const UNTRANSLATED: Exceptions = &[
     ),
     ("controller/model/src/apply/mod.rs", "refusals of the leader's and the hosts' entries"),
     ("controller/model/src/apply/report.rs", "refusals of the hosts' entries"),
+    ("controller/model/src/audit.rs", "refusals of the controllers' entries"),
     ("controller/model/src/cluster/", "operations on the control plane, which only the CLI offers"),
     ("controller/model/src/core/conflicts.rs", "titles in the manual"),
     ("controller/model/src/core/conflicts/activity.rs", "titles in the manual"),

@@ -18,7 +18,7 @@ export const KnownMembers = createContext<readonly TenantMember[]>([]);
 const CREATIONS = [...CREATION_WORKFLOWS, "serve"];
 
 /** The actions whose subject is an id, which means nothing to people. */
-const WITHOUT_OBJECT = ["found", "sign-in", "approve-login", "sign-out"];
+const WITHOUT_OBJECT = ["found", "sign-in", "approve-login", "sign-out", "sign-checkpoint"];
 
 /** The actions whose subject is `MEMBER: TENANT`, where the member need not be an account. */
 const ON_MEMBERS = ["invite-member", "remove-member"];

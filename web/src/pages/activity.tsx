@@ -20,16 +20,19 @@ import { KnownMembers, RequestSentences, refOf } from "./activity-sentence";
 
 const SCOPE = "rempart.audit/v1";
 
+/** Identifies the request of an entry. Several refused requests can share a log index. */
+const requestOf = ({ index, requestId }: AuditEntry) => `${index} ${requestId}`;
+
 /** A table of audit entries, with one row for each request. */
 function Entries({ rows, of, tenant }: { rows: AuditEntry[]; of: string; tenant: string | undefined }) {
   const members = useLoaded(() => (tenant ? get<TenantMemberList>(membersPath(tenant)) : undefined), [tenant]);
-  const requests = new Map<number, AuditEntry[]>();
-  for (const entry of rows) requests.set(entry.index, [entry, ...(requests.get(entry.index) ?? [])]);
+  const requests = new Map<string, AuditEntry[]>();
+  for (const entry of rows) requests.set(requestOf(entry), [entry, ...(requests.get(requestOf(entry)) ?? [])]);
   return (
     <Table
       caption={of}
       rows={[...requests.values()] as [AuditEntry, ...AuditEntry[]][]}
-      keyOf={([first]) => String(first.index)}
+      keyOf={([first]) => requestOf(first)}
       columns={[
         {
           title: t.action,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rempart_api::audit::tree::TreeStatus;
 use rempart_api::cluster::{CertificateUse, ConnectionPurpose, ReplicaReport};
 use rempart_dependence::Language;
 use rempart_dependence::facts::Text;
@@ -27,6 +28,8 @@ pub(super) enum InstallationQuery {
     Origins,
     Licences,
     AuditTrail,
+    AuditCheckpoint,
+    LogServer,
     Https,
     Releases,
 }
@@ -51,6 +54,8 @@ pub(super) fn answer(evidence: &Evidence, query: InstallationQuery) -> Result<Te
             None => text("Indefinitely, on every controller", "Sans limite de durée, sur chaque contrôleur"),
             Some(days) => text(format!("For {days} days"), format!("Pendant {days} jours")),
         },
+        InstallationQuery::AuditCheckpoint => audit_checkpoint(audit(evidence)?),
+        InstallationQuery::LogServer => log_server(audit(evidence)?),
         InstallationQuery::Https => https(&controllers?),
         InstallationQuery::Releases => releases(evidence),
         InstallationQuery::Zones => both(|language| {
@@ -97,6 +102,46 @@ fn exposure<'a>(
     controllers: &[&'a ReplicaReport],
 ) -> impl Iterator<Item = &'a rempart_api::cluster::ExposureReport> {
     controllers.iter().filter_map(|one| one.exposure.as_ref()).collect::<Vec<_>>().into_iter()
+}
+
+fn audit(evidence: &Evidence) -> Result<&TreeStatus, Text> {
+    evidence.audit.as_ref().ok_or_else(|| {
+        text(
+            "The cluster is older than version 6, or a controller is catching up. See rempart status",
+            "Le cluster est antérieur à la version 6, ou un contrôleur est en retard. Voir rempart status",
+        )
+    })
+}
+
+fn audit_checkpoint(tree: &TreeStatus) -> Text {
+    let Some(checkpoint) = &tree.checkpoint else {
+        return text(
+            "Not yet: the first checkpoint is not signed",
+            "Pas encore : le premier point de contrôle n'est pas signé",
+        );
+    };
+    let [size, root] = [1, 2].map(|line| checkpoint.note.lines().nth(line).unwrap_or_default());
+    let (at, key) = (checkpoint.at, &tree.key);
+    text(
+        format!(
+            "Yes, against a checkpoint that is kept elsewhere. The newest, of {at}, covers {size} entries with the root {root} and the key {key}"
+        ),
+        format!(
+            "Oui, grâce à un point de contrôle conservé ailleurs. Le dernier, du {at}, couvre {size} entrées, avec la racine {root} et la clé {key}"
+        ),
+    )
+}
+
+fn log_server(tree: &TreeStatus) -> Text {
+    let stream = tree.stream.clone().unwrap_or_default();
+    match (stream.server, stream.error) {
+        (None, _) => text("No", "Non"),
+        (Some(server), None) => text(format!("Yes, to {server}"), format!("Oui, vers {server}")),
+        (Some(server), Some(error)) => text(
+            format!("Not at present: {server} fails ({error})"),
+            format!("Pas actuellement : {server} est en échec ({error})"),
+        ),
+    }
 }
 
 fn connections(controllers: &[&ReplicaReport]) -> Text {

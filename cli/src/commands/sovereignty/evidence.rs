@@ -1,5 +1,6 @@
 //! Gathers the facts that the installation reports to its operator.
 
+use rempart_api::audit::tree::TreeStatus;
 use rempart_api::backup::BackupTargetSpec;
 use rempart_api::cluster::ReplicaReport;
 use rempart_api::installation::Installation;
@@ -18,6 +19,8 @@ pub(super) struct Evidence {
     /// Storage SKUs, and how they encrypt.
     pub(super) storage: Vec<(String, String)>,
     pub(super) components: Vec<SoftwareComponent>,
+    /// The checkpoint and the stream of the audit trail; `None` before cluster version 6.
+    pub(super) audit: Option<TreeStatus>,
 }
 
 impl Evidence {
@@ -34,7 +37,14 @@ impl Evidence {
             let mode = view.extensions.as_ref().and_then(|extensions| extensions.get(ENCRYPTION));
             (view.metadata.name, mode.map_or("none", String::as_str).to_owned())
         });
-        Ok(Evidence { status, targets: targets.collect(), storage: storage.collect(), components: parts })
+        let audit = session.client.audit_tree(None, 0).await.ok();
+        Ok(Evidence {
+            status,
+            targets: targets.collect(),
+            storage: storage.collect(),
+            components: parts,
+            audit,
+        })
     }
 
     /// Returns every controller's own report, or `None` if any does not report its connections.

@@ -1,6 +1,7 @@
 //! The commands of the replicated state machine. Before changing them, read "Changing a log entry" in CONTRIBUTING.md.
 
 mod addresses;
+mod audit;
 pub(crate) mod backups;
 mod batch;
 mod billing;
@@ -30,6 +31,7 @@ use super::object::{MigrationTraits, OffCause};
 use super::spec::Spec;
 use super::transition::Step;
 pub use addresses::HostAddressesCommand;
+pub use audit::{AuditCommand, AuditState, RefusedCall};
 pub use batch::{BatchCommand, BatchOrigin, BatchStep, ExpectedVersion};
 pub use billing::BillingCommand;
 pub use failover::{FailoverCommand, FailoverStep};
@@ -128,6 +130,8 @@ pub enum Command {
     Billing(BillingCommand),
     /// Raise the alerts of a notification channel, or record a delivery.
     Notification(Box<NotificationCommand>),
+    /// Record refused requests, a checkpoint of the audit trail, or the progress of its stream.
+    Audit(Box<AuditCommand>),
 }
 
 /// See [`Command::Found`].

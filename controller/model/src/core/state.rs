@@ -25,6 +25,7 @@ use uuid::Uuid;
 
 use super::answer::{Outcome, RecordedAnswer};
 use super::capacity::{Allocation, AntiAffinityGroup, CapacityKey, frees_capacity};
+use super::command::AuditState;
 use super::command::ReplicaIntent;
 use super::command::network::FleetNetworkState;
 use super::object::{Detail, HostCredential, MeteredPeriod, Object, SnapshotVolume};
@@ -96,6 +97,9 @@ pub struct CoreState {
     /// The periods that usage records cover; `None` before cluster version 6.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub metered: Option<Arc<MeteredPeriod>>,
+    /// The progress of signing and streaming the audit trail. Recorded from cluster version 6 on.
+    #[serde(skip_serializing_if = "AuditState::is_empty", default)]
+    pub audit: Arc<AuditState>,
 }
 
 /// The requested membership of each controller.

@@ -74,6 +74,7 @@ labels!(command_label, COMMANDS, Command {
     User => "user",
     Session => "session",
     Billing => "billing",
+    Audit => "audit",
     Notification => "notification",
     Member => "member",
     Download => "download",
@@ -428,6 +429,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::metering::commands())
         .chain([crate::metering::put_budget()])
         .chain(crate::notifications::commands())
+        .chain(crate::audit::commands())
         .map(envelope)
         .collect()
 }

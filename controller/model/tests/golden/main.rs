@@ -6,6 +6,7 @@
 
 #![allow(clippy::unwrap_used)] // a test: what cannot be unwrapped fails it
 
+mod audit;
 mod backups;
 mod balancer_routes;
 mod balancers;

@@ -109,6 +109,7 @@ fn golden_cores_round_trip() {
         default_skus: Arc::default(),
         network: Arc::default(),
         metered: None,
+        audit: Arc::default(),
     };
     let redeemed = Arc::new([(uuid(6), time(600))].into());
     let used = CoreState { redeemed, ..core.clone() };
@@ -122,6 +123,7 @@ fn golden_cores_round_trip() {
     let default_skus = Arc::new([Urn::in_tenant(Kind::StorageSku, "public", "le500")].into());
     let defaults = CoreState { version: ClusterVersion(4), default_skus, ..core.clone() };
     let label = |core: &CoreState| match core {
+        CoreState { audit, .. } if audit.checkpoint.is_some() => "audit".to_owned(),
         CoreState { metered: Some(_), .. } => "metered".to_owned(),
         CoreState { network, .. } if network.policy.is_some() => "network".to_owned(),
         CoreState { default_skus, .. } if !default_skus.is_empty() => "default-skus".to_owned(),
@@ -149,6 +151,7 @@ fn golden_cores_round_trip() {
             crate::fleet_network::core_row(),
             crate::metering::core(),
             crate::metering::closed_core(),
+            crate::audit::core(),
         ],
         label,
         &labels,

@@ -306,7 +306,8 @@ impl Log {
                 | Command::Session(_)
                 | Command::Member(_)
                 | Command::Billing(_)
-                | Command::Notification(_),
+                | Command::Notification(_)
+                | Command::Audit(_),
             ) => note("fill"),
             (Ok(_), Command::Revert(_)) => note("revert"),
             (Ok(_), Command::Unlock(_)) => note("unlock"),

@@ -7,7 +7,8 @@ use rempart_api::installation::Installation;
 use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
 
-use super::super::operate::{AUDIT, PLACEMENTS, STATUS, TENANT_AUDIT};
+use super::super::audit_trail::{AUDIT, TENANT_AUDIT};
+use super::super::operate::{PLACEMENTS, STATUS};
 use super::{path_parameter, responses};
 
 pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {

@@ -51,6 +51,8 @@ pub(super) struct FindingInputs<'a> {
     pub(super) suspect_backups: usize,
     /// The earliest month whose statements await an operator's decision.
     pub(super) held_month: Option<rempart_api::billing::Month>,
+    /// The stream of the audit trail to a log server.
+    pub(super) audit_stream: rempart_api::audit::tree::AuditStream,
 }
 
 /// Number of entries by which a healthy database may briefly lag.
@@ -269,6 +271,14 @@ fn check_resources(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
             message,
             message!("health.instances-unplaced-fix", "Run rempart fleet instances --waiting for the cause"),
         );
+    }
+    if let (Some(server), Some(error)) = (&facts.audit_stream.server, &facts.audit_stream.error) {
+        let message = message!("health.audit-stream", "The audit trail does not reach {server}: {error}.");
+        let next = message!(
+            "health.audit-stream-fix",
+            "Check the log server and its certificate. The waiting entries are sent once it is back"
+        );
+        add_finding(findings, Urgency::Soon, "audit-stream", message, next);
     }
     if let Some(month) = facts.held_month {
         let message = message!(

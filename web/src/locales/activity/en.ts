@@ -3,6 +3,7 @@
 /** The past tense and the infinitive of each action. Other actions are shown under their API names. */
 const verbs = {
   put: ["changed", "change"],
+  get: ["read", "read"],
   create: ["created", "create"],
   delete: ["deleted", "delete"],
   start: ["started", "start"],
@@ -59,6 +60,7 @@ const verbs = {
   "denied login": ["denied a login of the CLI", "deny a login of the CLI"],
   "web session": ["signed in", "sign in"],
   "assistant's plan": ["confirmed an assistant’s plan", "confirm an assistant’s plan"],
+  "sign-checkpoint": ["signed the audit trail", "sign the audit trail"],
   enrol: ["enrolled the host", "enrol the host"],
   upgrade: ["switched to", "switch to"],
   found: ["founded the cluster", "found the cluster"],

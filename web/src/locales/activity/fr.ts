@@ -5,6 +5,7 @@ import type { activity as en } from "./en";
 
 const verbs: typeof en.verbs = {
   put: ["modifié", "modifier"],
+  get: ["consulté", "consulter"],
   create: ["créé", "créer"],
   delete: ["supprimé", "supprimer"],
   start: ["démarré", "démarrer"],
@@ -61,6 +62,7 @@ const verbs: typeof en.verbs = {
   "denied login": ["refusé une connexion de la CLI", "refuser une connexion de la CLI"],
   "web session": ["ouvert une session", "ouvrir une session"],
   "assistant's plan": ["confirmé le plan d’un assistant", "confirmer le plan d’un assistant"],
+  "sign-checkpoint": ["signé le journal d’audit", "signer le journal d’audit"],
   enrol: ["inscrit l’hôte", "inscrire l’hôte"],
   upgrade: ["activé", "activer"],
   found: ["fondé le cluster", "fonder le cluster"],

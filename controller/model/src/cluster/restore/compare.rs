@@ -80,6 +80,7 @@ impl Tx {
             | Command::Compare(_)
             | Command::Upgrade(_)
             | Command::Digest(_)
+            | Command::Audit(_)
             | Command::Resume(_) => Ok(()),
         }
     }

@@ -136,6 +136,7 @@ impl Fixture {
             without_backup: self.without_backup,
             suspect_backups: 0,
             held_month: None,
+            audit_stream: rempart_api::audit::tree::AuditStream::default(),
         })
     }
 

@@ -1,0 +1,46 @@
+//! Samples of the commands and the state of the audit trail.
+
+use std::sync::Arc;
+
+use rempart_api::audit::tree::{AuditCheckpoint, AuditStream, CompactTree};
+use rempart_model::{AuditCommand, AuditState, Command, CoreState, RefusedCall};
+
+use crate::{time, uuid};
+
+fn tree() -> CompactTree {
+    CompactTree { size: 1, subtrees: vec!["AAAA".into()] }
+}
+
+fn checkpoint() -> AuditCheckpoint {
+    AuditCheckpoint { at: time(0), start: tree(), first_index: 3, end_index: 9, note: "origin\n".into() }
+}
+
+fn stream() -> AuditStream {
+    AuditStream {
+        server: Some("tls://logs.example:6514".into()),
+        sent_before: 9,
+        error: Some("refused".into()),
+    }
+}
+
+pub(crate) fn commands() -> [Command; 3] {
+    let refused = RefusedCall {
+        request_id: uuid(5),
+        actor: "bob".into(),
+        action: "delete".into(),
+        subject: "rempart.tenancy/v1/tenants/t1".into(),
+        status: 403,
+        reason: "forbidden".into(),
+    };
+    [
+        AuditCommand::Refused(vec![refused]),
+        AuditCommand::Checkpoint(checkpoint(), tree()),
+        AuditCommand::Stream(stream()),
+    ]
+    .map(|command| Command::Audit(Box::new(command)))
+}
+
+pub(crate) fn core() -> CoreState {
+    let audit = AuditState { checkpoint: Some(checkpoint()), tree: tree(), first_index: 1, stream: stream() };
+    CoreState { audit: Arc::new(audit), ..CoreState::default() }
+}
