@@ -5,6 +5,7 @@
 
 mod email;
 mod limits;
+mod schedule;
 mod text;
 mod webhook;
 
@@ -28,6 +29,7 @@ use crate::replica::{Replica, now, propose_as_system};
 pub(crate) use email::Mailer;
 pub use email::{Sender, SmtpServer};
 pub(crate) use limits::DeliveryLimits;
+use schedule::Schedule;
 use text::MessageText;
 pub(crate) use webhook::WebhookClient;
 
@@ -88,9 +90,10 @@ impl Notifier {
 
     async fn deliver_all(&self) {
         let (mut running, mut busy_tenants) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut schedule = Schedule::default();
         loop {
             let began = Instant::now();
-            for (channel, notification) in self.replica.state().due_notifications(now()) {
+            for (channel, notification) in schedule.due(&self.replica.state(), now()) {
                 let tenant = channel.urn.tenant().to_owned();
                 if running.len() < MAX_DELIVERIES
                     && !busy_tenants.contains(&tenant)

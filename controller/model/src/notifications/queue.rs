@@ -166,8 +166,6 @@ impl Object {
 impl State {
     /// Returns the notifications whose next attempt is due at `now`, with their channels, the longest waiting first.
     pub fn due_notifications(&self, now: Timestamp) -> Vec<(&Arc<Object>, &Notification)> {
-        // The log's clock is ahead of the leader's if an earlier leader's was.
-        let now = now.max(self.core.clock);
         let channels = self.of_kind(Kind::NotificationChannel).filter(|_| self.read_only().is_none());
         let all = channels.flat_map(|channel| channel.notifications().iter().map(move |one| (channel, one)));
         let mut due = Vec::from_iter(all.filter(|(_, one)| one.next_attempt_at.is_some_and(|at| at <= now)));
