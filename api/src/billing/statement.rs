@@ -33,6 +33,8 @@ pub struct Statement {
     pub unpriced_items: Vec<String>,
     /// The periods of this month in which the control plane could not see changes.
     pub unobserved: Vec<UnobservedPeriod>,
+    /// Whether usage or prices may be missing, because the control plane was restored from a backup that lacked some records.
+    pub incomplete: bool,
 }
 
 impl Statement {
@@ -48,6 +50,7 @@ impl Statement {
             label_keys: Vec::new(),
             unpriced_items: Vec::new(),
             unobserved: Vec::new(),
+            incomplete: false,
         }
     }
 }

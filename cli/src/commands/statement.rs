@@ -147,6 +147,12 @@ fn notes(statement: &Statement) -> Vec<String> {
             if period.waived { "That time is free" } else { "Resources count as they were before" };
         format!("The control plane saw no changes from {} to {}. {treatment}.", period.from, period.to)
     }));
+    if statement.incomplete {
+        notes.push(
+            "Some usage may be missing, because the control plane was restored from an incomplete backup."
+                .to_owned(),
+        );
+    }
     if !statement.unpriced_items.is_empty() {
         notes.push(format!(
             "Some usage of these items had no price: {}.",

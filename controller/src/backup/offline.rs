@@ -92,7 +92,7 @@ pub async fn take(settings: OfflineBackupSettings) -> anyhow::Result<BackupResul
         let (store, runtime, to) = (store.clone(), Handle::current(), to.clone());
         let is_external = settings.database_url.is_some();
         let work = move || {
-            let Replay { state, term, applied, missing, rows, usage, controllers } =
+            let Replay { mut state, term, applied, missing, rows, usage, controllers } =
                 Replay::run(start, log.as_ref()).map_err(add_without_log_hint)?;
             if applied.is_none() && is_external {
                 bail!(
@@ -101,6 +101,9 @@ pub async fn take(settings: OfflineBackupSettings) -> anyhow::Result<BackupResul
                 );
             }
             let missing: Vec<_> = gaps.into_iter().chain(missing).collect();
+            if !missing.is_empty() {
+                state.note_lost_usage();
+            }
             let head = BackupHeader::of(&state, controllers.into_iter().collect());
             let head =
                 head.ok_or_else(|| anyhow!("nothing to back up: the cluster was never bootstrapped"))?;

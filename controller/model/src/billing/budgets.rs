@@ -48,7 +48,7 @@ impl Budget<'_> {
     }
 
     fn rate(self, state: &State) -> MonthlyRate {
-        Pricing::new(state, state.core.clock).rate(state, &self.owner(), [])
+        Pricing::new(state, state.core.clock, &[self.urn.tenant()]).rate(state, &self.owner(), [])
     }
 }
 
@@ -97,7 +97,7 @@ impl SpecRules for BudgetSpec {
             )));
         }
         // A budget in a currency that no price has would silently allow everything.
-        let pricing = Pricing::new(&tx.state, tx.now);
+        let pricing = Pricing::new(&tx.state, tx.now, &[object.urn.tenant()]);
         let known = pricing.tariff.currencies();
         let is_unchanged = put.old.is_some_and(|old| old.currency == self.currency);
         if !is_unchanged && !known.is_empty() && !known.contains(self.currency.as_str()) {

@@ -51,6 +51,7 @@ impl State {
             Statement::new(month, state, now.max(self.core.clock).clamp(month.start(), month.end()));
         if let Some(metered) = metered {
             statement.first_month = Month::of(metered.since);
+            statement.incomplete = metered.incomplete_before.is_some_and(|end| month.start() < end);
             let period = |(from, to)| UnobservedPeriod {
                 from,
                 to,

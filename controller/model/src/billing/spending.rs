@@ -100,7 +100,10 @@ impl<'a> Spending<'a> {
                     .map(|volume| &**volume),
             );
         }
-        Spending { before, after, pricing: Pricing::new(after, now), owners: scopes, replaced, restored }
+        let tenants =
+            Vec::from_iter(scopes.iter().filter(|owner| owner.kind() == Kind::Tenant).map(Urn::name));
+        let pricing = Pricing::new(after, now, &tenants);
+        Spending { before, after, pricing, owners: scopes, replaced, restored }
     }
 
     /// Returns the change of the monthly cost in each currency.

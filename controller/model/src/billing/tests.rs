@@ -126,6 +126,39 @@ fn prices_never_apply_before_they_are_saved() {
 }
 
 #[test]
+fn annotation_of_a_tenants_own_sku_applies_to_that_sku_only() {
+    let (mut world, sku) = (world(), Urn::in_tenant(Kind::InstanceSku, "t1", "seca.dxs"));
+    world.created(&sku, json!({"vCPU": 1, "ram": 1}));
+    world.edit(&sku, |put| _ = put.annotations.insert(MONTHLY_PRICE.into(), "7 EUR".into())).unwrap();
+    world.created(&volume("second"), volume_spec(1));
+    let spec =
+        json!({"skuRef": "skus/seca.dxs", "zone": "a", "bootVolume": {"deviceRef": "block-storages/second"}});
+    world.created(&instance("own"), spec);
+    world.settle();
+    wait_for_day(&mut world, 29);
+    let closed = lines(&world);
+    let amount = |name: &str| json!(closed.iter().find(|line| line.name == name).unwrap().amount);
+    assert_eq!([amount("vm"), amount("own")], ["28.00", "7.00"]);
+
+    world.deleted(&instance("vm"));
+    let budget = Urn::in_tenant(Kind::Budget, "t1", "b");
+    world.created(&budget, json!({"amount": 100, "currency": "EUR", "forWorkspace": "w1"}));
+    assert_eq!(world.status(&budget)["monthlyRate"], "7.09");
+    world.deleted(&sku);
+    assert_eq!(lines(&world), closed);
+}
+
+#[test]
+fn lost_records_mark_the_months_that_they_may_belong_to() {
+    let mut world = world();
+    wait_for_day(&mut world, 1);
+    world.state.note_lost_usage();
+    let is_incomplete =
+        |month: &str| world.state.blank_statement(month.parse().unwrap(), Timestamp::default()).incomplete;
+    assert_eq!(["2027-01", "2027-02", "2027-03"].map(is_incomplete), [true, true, false]);
+}
+
+#[test]
 fn annotation_of_a_sku_applies_unless_the_list_names_the_sku() {
     let (mut world, sku) = (World::for_migrations(), Urn::in_tenant(Kind::InstanceSku, "public", "seca.dxs"));
     let annotate = |world: &mut World, price: &str| {

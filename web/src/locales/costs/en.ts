@@ -42,6 +42,7 @@ export const costs = {
   showAllRows: (count: string) => `Show all ${count} rows`,
   tooManyGroups: (count: string) => `Only ${count} groups are listed. The total and the downloads include all usage.`,
   unpricedItems: (items: string) => `Some usage of these items had no price, and is free: ${items}.`,
+  incomplete: "Some usage may be missing, because the control plane was restored from an incomplete backup.",
   unobservedPeriods: "Usage could not be observed in these periods, because of a restore, a long outage or a jump of the clock:",
   period: (from: string, to: string) => `From ${from} to ${to}`,
   periodWaived: "free of charge",

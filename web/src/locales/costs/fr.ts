@@ -45,6 +45,7 @@ export const costs: typeof en = {
   showAllRows: (count) => `Afficher les ${count} lignes`,
   tooManyGroups: (count) => `Seuls ${count} groupes sont affichés. Le total et les fichiers couvrent toute la consommation.`,
   unpricedItems: (items) => `Une partie de la consommation de ces articles n’avait pas de prix et reste donc gratuite : ${items}.`,
+  incomplete: "Une partie de la consommation peut manquer, car le plan de contrôle a été restauré depuis une sauvegarde incomplète.",
   unobservedPeriods:
     "La consommation n’a pas pu être observée pendant ces périodes, en raison d’une restauration, d’une longue panne ou d’un saut de l’horloge :",
   period: (from, to) => `Du ${from} au ${to}`,

@@ -109,6 +109,7 @@ export function Costs({ params: { tenant } }: { params: Params }) {
                 <p class="waiting">{t.loading}</p>
               )}
               {statement.unpricedItems.length > 0 && <small>{t.unpricedItems(statement.unpricedItems.map(itemTitle).join(", "))}</small>}
+              {statement.incomplete && <small>{t.incomplete}</small>}
               <small>{t.notAnInvoice}</small>
             </Section>
           )}

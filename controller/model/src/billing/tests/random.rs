@@ -14,6 +14,9 @@ struct Holdings {
     is_on: bool,
     size_gb: u32,
     has_address: bool,
+    /// Whether the volume is in Ceph, so that its instance can fail over.
+    is_in_ceph: bool,
+    failovers: u32,
     /// The factor of all prices.
     factor: u128,
 }
@@ -44,7 +47,7 @@ impl Holdings {
 /// Makes one change. The clock stands still meanwhile, so that the change has an exact time.
 fn change(world: &mut World, held: &mut Holdings, choice: u64) {
     let (vm, address) = (instance("vm"), in_workspace(Kind::PublicIp, "ip"));
-    match choice % 6 {
+    match choice % 7 {
         0 => {
             held.is_on = !held.is_on;
             world
@@ -57,7 +60,10 @@ fn change(world: &mut World, held: &mut Holdings, choice: u64) {
         }
         2 => {
             held.size_gb += 1;
-            world.updated(&volume("boot"), volume_spec(held.size_gb));
+            match held.is_in_ceph {
+                true => world.updated(&volume("vm"), json!({"sizeGB": held.size_gb, "skuRef": "skus/ceph"})),
+                false => world.updated(&volume("boot"), volume_spec(held.size_gb)),
+            }
         }
         3 => {
             held.has_address = !held.has_address;
@@ -67,21 +73,48 @@ fn change(world: &mut World, held: &mut Holdings, choice: u64) {
             }
         }
         4 => {
-            held.factor = u128::from(choice % 7 + 1);
+            held.factor = u128::from(choice % 5 + 1);
             world.updated(&price_list("first"), held.price_list());
         }
-        _ => _ = world.migrate(&format!("m{choice}"), &vm, json!({"cold": choice % 12 == 5})).unwrap(),
+        5 if held.is_in_ceph && held.is_on => {
+            world.fail_over();
+            held.failovers += 1;
+        }
+        _ => {
+            _ = world.migrate(&format!("m{choice}"), &vm, json!({"cold": choice.is_multiple_of(2)})).unwrap()
+        }
     }
     world.settle();
+}
+
+/// Passes the lead to a controller that has loaded its state from stored rows, and whose clock is a minute behind.
+fn change_leader(world: &mut World) {
+    world.done(Command::Billing(BillingCommand::Tick));
+    let state = &world.state;
+    let (core, objects) =
+        serde_json::from_value::<(_, Vec<_>)>(json!([state.core(), Vec::from_iter(state.objects())]))
+            .unwrap();
+    world.state = crate::State::load(core, state.applied_index(), objects, []);
+    world.stop_clock_at(world.clock - 60_000);
 }
 
 #[test]
 fn month_of_random_activity_matches_an_independent_calculation() {
     let (start, end) = (february().start().unix_ms(), february().end().unix_ms());
-    for seed in 0..3 {
-        let mut world = world();
-        let mut held = Holdings { is_big: false, is_on: true, size_gb: 1, has_address: false, factor: 1 };
-        world.updated(&price_list("first"), held.price_list());
+    let mut failovers = 0;
+    for seed in 0..4_u8 {
+        let is_in_ceph = seed.is_multiple_of(2);
+        let mut world = if is_in_ceph { World::for_failover(2) } else { World::for_migrations() };
+        let mut held = Holdings {
+            is_big: false,
+            is_on: true,
+            size_gb: 1,
+            has_address: false,
+            is_in_ceph,
+            failovers: 0,
+            factor: 1,
+        };
+        world.created(&price_list("first"), held.price_list());
         let budget = Urn::in_tenant(Kind::Budget, "t1", "b");
         world.created(
             &budget,
@@ -92,6 +125,9 @@ fn month_of_random_activity_matches_an_independent_calculation() {
         for step in 0_u8.. {
             let choice = xxhash_rust::xxh3::xxh3_64(&[seed, step]);
             world.stop_clock_at(moment);
+            if step % 4 == 3 {
+                change_leader(&mut world);
+            }
             change(&mut world, &mut held, choice);
             let rate = rempart_api::billing::Amount(Holdings { is_on: true, ..held }.rate());
             assert_eq!(world.status(&budget)["monthlyRate"], json!(rate), "seed {seed}, step {step}");
@@ -105,7 +141,9 @@ fn month_of_random_activity_matches_an_independent_calculation() {
                 world
                     .apply(Command::Resume(ResumeCommand { without: vec!["h1".into(), "h2".into()] }))
                     .unwrap();
-                ["h1", "h2"].into_iter().for_each(|host| world.join(host, "a", migrating_host()));
+                for host in ["h1", "h2"] {
+                    if is_in_ceph { world.come_back(host) } else { world.join(host, "a", migrating_host()) }
+                }
                 world.settle();
             }
             moment = next;
@@ -120,5 +158,7 @@ fn month_of_random_activity_matches_an_independent_calculation() {
         let (total, line_count) = (statement(&world, "item").totals[0].amount.0, lines(&world).len() as u128);
         let exact = expected / u128::try_from(end - start).unwrap();
         assert!(total.abs_diff(exact) <= line_count / 2 + 1, "seed {seed}: {total} instead of {exact}");
+        failovers += held.failovers;
     }
+    assert!(failovers > 0);
 }

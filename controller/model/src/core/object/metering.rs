@@ -77,6 +77,9 @@ pub struct MeteredPeriod {
     /// The latest month that is closed.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub closed: Option<Month>,
+    /// The time before which records may be lost, because the cluster was restored from a backup that lacked some.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub incomplete_before: Option<Timestamp>,
 }
 
 impl Object {

@@ -116,6 +116,13 @@ impl State {
         changes.iter().filter_map(close).collect()
     }
 
+    /// Records that a backup of this state lacks usage records. Their periods are unknown.
+    pub fn note_lost_usage(&mut self) {
+        if let Some(period) = &mut self.core.metered {
+            Arc::make_mut(period).incomplete_before = Some(self.core.clock);
+        }
+    }
+
     /// Meters a restored state, whose backup was taken at `taken_at`. A backup without usage records is metered from now on.
     pub(crate) fn resume_metering(&mut self, taken_at: Timestamp) {
         let now = self.core.clock;

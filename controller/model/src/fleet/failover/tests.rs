@@ -41,7 +41,7 @@ fn vm() -> Urn {
 
 impl World {
     /// Hosts `h1` to `hN`, with `vm` running on `h1` from the volume `vm` in Ceph.
-    fn for_failover(hosts: u8) -> World {
+    pub(crate) fn for_failover(hosts: u8) -> World {
         let mut world = World::for_workflows();
         let spec = json!({"iops": 100, "minVolumeSize": 1, "type": "remote-durable"});
         let mut sku = world.put_command(&Urn::in_tenant(Kind::StorageSku, "public", "ceph"), spec);
@@ -74,7 +74,7 @@ impl World {
         self.edit(urn, |put| _ = put.extensions.insert(FAILOVER.to_owned(), value.to_owned()))
     }
 
-    fn come_back(&mut self, host: &str) {
+    pub(crate) fn come_back(&mut self, host: &str) {
         self.join(host, "a", ceph_host(host));
     }
 
@@ -103,6 +103,20 @@ impl World {
                 self.step(host, step).unwrap();
             }
         }
+    }
+
+    /// Loses the host of `vm`, moves `vm` to another, and brings the host back.
+    pub(crate) fn fail_over(&mut self) {
+        let (host, uid) = (self.host_of(&vm()).to_string(), self.get(&vm()).uid);
+        self.disconnect(&host);
+        self.blocklist(&host);
+        self.evacuate(&host);
+        assert_ne!(self.host_of(&vm()), host);
+        self.come_back(&host);
+        let fence = self.state.fence_of(&host).unwrap().clone();
+        self.report_removal(&host, uid, fence.evicted[&uid]);
+        self.step(&host, FailoverStep::Lift).unwrap();
+        self.step(&host, FailoverStep::Lifted(fence.id)).unwrap();
     }
 
     fn report_removal(&mut self, host: &str, uid: Uuid, epoch: u64) {
