@@ -13,6 +13,7 @@
 
 mod apply;
 mod baseline;
+mod billing;
 mod burst;
 mod create;
 mod growth;
@@ -39,7 +40,7 @@ fn number(name: &str, default: usize) -> usize {
 }
 
 /// `BENCH_WHAT` selects benchmarks by prefix: placement, apply, one, create, growth-vms, growth-hosts, growth-page, leader, burst,
-/// memory, region, idle, start, restart. Sizes are set by `BENCH_REPLICAS` (1,3), `BENCH_AGENTS` (10,1000), `BENCH_INSTANCES` (2000 per
+/// memory, region, metering, statement, idle, start, restart. Sizes are set by `BENCH_REPLICAS` (1,3), `BENCH_AGENTS` (10,1000), `BENCH_INSTANCES` (2000 per
 /// round), `BENCH_ROUNDS` (3), `BENCH_CLIENTS` (32), and each benchmark's own variables. `BENCH_BASELINE` names the binaries
 /// of another build, and enables the benchmark `baseline`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -112,6 +113,12 @@ async fn fleet() {
     }
     if wanted("region") {
         region::benchmark(most_replicas, &mut table).await;
+    }
+    if wanted("metering") {
+        billing::overhead(most_replicas, &mut table).await;
+    }
+    if wanted("statement") {
+        billing::statement(&mut table).await;
     }
     if wanted("idle") {
         idle::benchmark(most_replicas, &mut table).await;
