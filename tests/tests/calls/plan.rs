@@ -80,9 +80,9 @@ pub(crate) fn next(rng: &mut SeededRng, state: &State, key: &str) -> Call {
     Call { caller, urn, operation, version }
 }
 
-/// Returns calls that random ones rarely amount to: the life of a NAT gateway with all that it needs, and an outsider's success.
+/// Returns calls that random ones rarely amount to: the lives of a NAT gateway and a load balancer with all that they need, and an outsider's success.
 pub(crate) fn rare_calls() -> Vec<Call> {
-    let chain = [
+    let prerequisites = [
         (Kind::AddressPool, json!({ "blocks": ["198.51.100.8/32"] })),
         (Kind::PublicIp, json!({ "version": "IPv4" })),
         (Kind::Network, json!({ "cidr": { "ipv4": "10.0.0.0/16" }, "skuRef": "n1k" })),
@@ -92,7 +92,13 @@ pub(crate) fn rare_calls() -> Vec<Call> {
         ),
         (Kind::Subnet, json!({ "cidr": { "ipv4": "10.0.1.0/24" }, "routeTableRef": "x", "zone": "" })),
         (Kind::Nic, json!({ "subnetRef": "networks/x/subnets/x" })),
+    ];
+    let services = [
         (Kind::NatGateway, json!({ "nicRef": "x", "publicIpRef": "x", "zone": "a" })),
+        (
+            Kind::LoadBalancer,
+            json!({ "nicRef": "x", "frontends": [{ "port": 80, "protocol": "tcp", "target": { "members": [] } }] }),
+        ),
     ];
     let call = |kind: Kind, operation| Call {
         caller: if kind == Kind::AddressPool { OPERATOR } else { OWNER },
@@ -101,17 +107,17 @@ pub(crate) fn rare_calls() -> Vec<Call> {
         version: None,
     };
     let put = |(kind, spec): &(Kind, Value)| call(*kind, Operation::Put(json!({ "spec": spec }).to_string()));
-    let teardown = chain
-        .iter()
-        .rev()
-        .flat_map(|item| [call(item.0, Operation::Get), put(item), call(item.0, Operation::Delete)]);
+    let end =
+        |item: &(Kind, Value)| [call(item.0, Operation::Get), put(item), call(item.0, Operation::Delete)];
+    let lives = services.iter().flat_map(|service| std::iter::once(put(service)).chain(end(service)));
+    let teardown = prerequisites.iter().rev().flat_map(end);
     let regions = names(Kind::Region).iter().map(|name| Call {
         caller: OUTSIDER,
         urn: Urn::global(Kind::Region, name),
         operation: Operation::Get,
         version: None,
     });
-    chain.iter().map(put).chain(teardown).chain(regions).collect()
+    prerequisites.iter().map(put).chain(lives).chain(teardown).chain(regions).collect()
 }
 
 /// Returns the final calls: rewrites every resource unchanged, deletes it (dependents first), and then reads one name of each kind.
