@@ -58,6 +58,10 @@ enum DeliveryError {
     InvalidChannel,
 }
 
+fn attempt_counter(outcome: &'static str) -> metrics::Counter {
+    metrics::counter!("rempart_notification_attempts_total", "outcome" => outcome)
+}
+
 pub(crate) struct Notifier {
     pub(crate) node: Node,
     pub(crate) replica: Replica,
@@ -73,6 +77,10 @@ pub(crate) struct Notifier {
 impl Notifier {
     /// Runs until this controller stops.
     pub(crate) async fn run(self) {
+        // Prometheus would not see the first failure as an increase if the series began with it.
+        for outcome in ["delivered", "failed"] {
+            attempt_counter(outcome).increment(0);
+        }
         self.node.while_leading(|| join(self.raise_alerts(), self.deliver_all())).await;
     }
 
@@ -136,7 +144,7 @@ impl Notifier {
         let result = timeout(SEND_TIMEOUT, Box::pin(self.send(&channel, &notification))).await;
         let result = result.unwrap_or(Err(DeliveryError::TooSlow));
         let outcome = if result.is_ok() { "delivered" } else { "failed" };
-        metrics::counter!("rempart_notification_attempts_total", "outcome" => outcome).increment(1);
+        attempt_counter(outcome).increment(1);
         let step = match result {
             Ok(()) => NotificationStep::Delivered { id },
             Err(error) => {
