@@ -1,7 +1,7 @@
 // Form fields, each with a label, a control and an optional hint.
 
 import type { ComponentChildren } from "preact";
-import { useId } from "preact/hooks";
+import { useId, useState } from "preact/hooks";
 import { t } from "../locales";
 
 interface Field {
@@ -38,6 +38,7 @@ interface Input extends Field, Binding {
   /** The id of a datalist with suggestions. */
   list?: string;
   spellcheck?: boolean;
+  onBeforeInput?: (event: InputEvent & { currentTarget: HTMLInputElement }) => void;
 }
 
 export function TextField({ label, hint, value, onValue, ...rest }: Input) {
@@ -65,7 +66,21 @@ export const NameField = (props: Partial<Input> & Binding) => (
 );
 
 /** A field for a whole number, which is positive unless `min` says otherwise. */
-export const NumberField = (props: Input) => <TextField type="number" min={1} {...props} />;
+export function NumberField({ hint, ...props }: Input) {
+  const [isRefused, setRefused] = useState(false);
+  // The browser drops or reinterprets separators according to its own language, so `49,99` can become 4999 and `12.000` can become 12.
+  // The value no longer shows that, so any character but a digit makes the field invalid until the user empties or overwrites it.
+  const check: Input["onBeforeInput"] = ({ data, currentTarget: field }) => {
+    const refuse = (isRefused: boolean) => {
+      field.setCustomValidity(isRefused ? t.digitsOnly : "");
+      setRefused(isRefused);
+    };
+    if (data && !/^\s*\d+\s*$/.test(data)) return refuse(true);
+    if (!data && !field.value) return refuse(false);
+    if (field.value) field.addEventListener("input", () => field.value === (data?.trim() ?? "") && refuse(false), { once: true });
+  };
+  return <TextField type="number" min={1} {...props} hint={isRefused ? <b role="alert">{t.digitsOnly}</b> : hint} onBeforeInput={check} />;
+}
 
 type TextAreaProps = Field & Binding & Pick<Input, "placeholder" | "required"> & { rows?: number };
 

@@ -43,9 +43,11 @@ const EMPTY: ReadonlyMap<string, Resource> = new Map();
 
 export function Table<R>({ columns, rows, keyOf, caption, empty, related = EMPTY, remark }: TableProps<R>) {
   if (!rows.length && empty !== undefined) return empty ? <div class="empty">{empty}</div> : null;
-  const kind = (column: Column<R>) => {
+  const kind = (column: Column<R>, content?: ComponentChildren) => {
     const { title, wide, number } = column;
-    return [wide && "wide", (number || (!title && column !== columns[0])) && "number"].filter(Boolean).join(" ") || undefined;
+    // Narrow screens have no columns to keep aligned, so they also leave out a cell without a value.
+    const isHidden = wide || content === "–";
+    return [isHidden && "wide", (number || (!title && column !== columns[0])) && "number"].filter(Boolean).join(" ") || undefined;
   };
   return (
     <div class="scroll" role="group" aria-label={caption} tabIndex={0}>
@@ -66,11 +68,14 @@ export function Table<R>({ columns, rows, keyOf, caption, empty, related = EMPTY
             return (
               <Fragment key={keyOf(row)}>
                 <tr>
-                  {columns.map((column) => (
-                    <td key={column.title} class={kind(column)} data-title={column.title || undefined}>
-                      {column.cell(row, related)}
-                    </td>
-                  ))}
+                  {columns.map((column) => {
+                    const content = column.cell(row, related);
+                    return (
+                      <td key={column.title} class={kind(column, content)} data-title={column.title || undefined}>
+                        {content}
+                      </td>
+                    );
+                  })}
                 </tr>
                 {text && (
                   <tr class="remark">

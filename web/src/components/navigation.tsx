@@ -14,29 +14,35 @@ type Entry = readonly [address: string, label: string, icon: IconName | IconPath
 export type Menu = readonly { title?: string; entries: readonly Entry[] }[];
 
 type Group = keyof typeof t.navGroups;
-type Entries = Partial<Record<Group, Entry[]>>;
+type Entries<Key extends string = Group> = Partial<Record<Key, Entry[]>>;
 
-/** Builds the menu of a tenant, or without `scope` that of the region. Each group has its kinds between `before` and `after`. */
-function buildMenu(scope: Scope | undefined, home: Entry, after: Entries, before: Entries = {}): Menu {
+/**
+ * Builds the menu of a tenant, or without `scope` that of the region. Each group has its kinds between `before` and `after`.
+ * `beforeKind` puts entries directly above a kind.
+ */
+function buildMenu(scope: Scope | undefined, home: Entry, after: Entries, before: Entries = {}, beforeKind: Entries<MenuKind> = {}): Menu {
   const kinds = MENU_KINDS.filter((kind) => (KINDS[kind].scope === "global") === !scope);
   const groupOf = (kind: MenuKind): Group => MENU[kind].group;
   const entryOf = (kind: MenuKind): Entry => [listUrl(kind, scope ?? {}), kindTitle(kind), kindEntry(kind)!.icon!];
+  const entriesOf = (kind: MenuKind) => [...(beforeKind[kind] ?? []), entryOf(kind)];
   const groups = (Object.keys(t.navGroups) as Group[]).map((group) => ({
     title: t.navGroups[group],
-    entries: [...(before[group] ?? []), ...kinds.filter((kind) => groupOf(kind) === group).map(entryOf), ...(after[group] ?? [])],
+    entries: [...(before[group] ?? []), ...kinds.filter((kind) => groupOf(kind) === group).flatMap(entriesOf), ...(after[group] ?? [])],
   }));
   return [{ entries: [home] }, ...groups.filter(({ entries }) => entries.length)];
 }
 
-export const tenantMenu = (tenant: string, workspace: string) =>
-  buildMenu({ tenant, workspace }, [`/t/${tenant}`, t.nav.overview, "overview"], {
+export function tenantMenu(tenant: string, workspace: string): Menu {
+  const beforeKind: Entries<MenuKind> = { budget: [[`/t/${tenant}/costs`, t.nav.costs, "coin"]] };
+  const after: Entries = {
     administration: [
       [`/t/${tenant}/members`, t.nav.members, "people"],
-      [`/t/${tenant}/costs`, t.nav.costs, "coin"],
       [`/t/${tenant}/activity`, t.nav.activity, "clock"],
       [`/t/${tenant}/w/${workspace}/resources`, t.nav.resources, "code"],
     ],
-  });
+  };
+  return buildMenu({ tenant, workspace }, [`/t/${tenant}`, t.nav.overview, "overview"], after, {}, beforeKind);
+}
 
 export function operatorMenu(): Menu {
   const before: Entries = { services: [["/region/catalogue", t.nav.catalogue, "tag"]] };

@@ -240,6 +240,7 @@ export const en = {
   createFirstInstance: "Create your first instance",
   noInstances: "No instances yet. Create one from an image; it gets a disk, a network and a public IP.",
   nameRule: "Lowercase letters, digits, hyphens and dots. Must start and end with a letter or digit.",
+  digitsOnly: "Clear the field, then enter a whole number with digits only.",
   remainingQuota: (amounts: string) => `Remaining quota: ${amounts}.`,
   ofMemory: (size: string) => `${size} of memory`,
   overQuota: (what: string) => `exceeds quota: ${what}`,

@@ -250,6 +250,7 @@ export const fr: typeof en = {
   noInstances:
     "Vous n’avez pas encore d’instance. Créez-en une à partir d’une image : elle recevra un disque, un réseau et une IP publique.",
   nameRule: "Minuscules, chiffres, tirets et points. Doit commencer et se terminer par une lettre ou un chiffre.",
+  digitsOnly: "Videz le champ, puis saisissez un nombre entier, uniquement en chiffres.",
   remainingQuota: (amounts) => `Quota restant : ${amounts}.`,
   ofMemory: (size) => `${size} de mémoire`,
   overQuota: (what) => `quota dépassé : ${what}`,

@@ -1,9 +1,9 @@
 // Translates API messages by their ids. A text without one, such as a stored failure, is matched against the English templates.
-// A message is translated entirely or not at all.
+// A message is translated entirely or not at all, apart from its quotations.
 //
 // English templates use `{}` for an argument and `{:?}` for a quoted one. Translations refer to the arguments by index: `{0}` inserts
 // a name or number unchanged; `{0!}` translates the argument, which is itself a message; `{0=}` inserts any text unchanged, as a
-// quotation; and `{0?host:hosts}` selects the singular or plural.
+// quotation; `{0!=}` translates the argument if it can, and otherwise quotes it; and `{0?host:hosts}` selects the singular or plural.
 
 import type { MessageArgument, MessageId } from "rempart-api";
 
@@ -66,10 +66,11 @@ export function translator(english: readonly Catalogue[], translations: Catalogu
   const fill = (translation: string, args: readonly MessageArgument[]): string | undefined => {
     let complete = true;
     const filled = translation.replace(
-      /\{(\d)([!=])?(?:\?([^:}]*):([^}]*))?\}/g,
+      /\{(\d)(!=|[!=])?(?:\?([^:}]*):([^}]*))?\}/g,
       (_, at: string, mark?: string, singular?: string, plural?: string) => {
         const value = args[Number(at)] ?? "";
         if (singular !== undefined) return (Number(value) < 2 ? singular : plural) ?? "";
+        if (mark === "!=" && typeof value === "string") return translateArgument(value) ?? value;
         const shown =
           typeof value !== "string" ? translateId(value) : mark === "!" ? translateArgument(value) : mark === "=" || isPlain(value) ? value : undefined;
         complete &&= shown !== undefined;

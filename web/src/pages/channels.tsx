@@ -1,4 +1,4 @@
-// The forms of a notification channel, and the history on its derived page.
+// The forms of a notification channel, and the topics and the history on its derived pages.
 
 import { useState } from "preact/hooks";
 import { withSpec } from "../api/change";
@@ -30,6 +30,10 @@ const newSecret = () => `whsec_${btoa(String.fromCharCode(...crypto.getRandomVal
 
 /** Returns the topics for a spec. With all of them, the field is left out, so that the channel also gets later ones. */
 const specTopics = (topics: Topic[]) => (topics.length < TOPICS.length ? topics : undefined);
+
+export const CHANNEL_CELLS = {
+  TOPICS: ({ spec: { topics } }: NotificationChannel) => topics?.map((topic) => t.topics[topic] ?? topic).join(", ") || t.allTopics,
+};
 
 function TopicFields({ value, onValue }: Binding<Topic[]>) {
   const choose = (topic: Topic, isOn: boolean) => onValue(TOPICS.filter((one) => (one === topic ? isOn : value.includes(one))));
@@ -114,7 +118,7 @@ function History({ notifications }: { notifications: Notification[] }) {
         keyOf={({ id }) => id}
         empty={t.noDeliveries}
         columns={[
-          { title: t.event, cell: ({ type }) => <code>{type}</code> },
+          { title: t.event, cell: ({ type }) => t.events[type as keyof typeof t.events] ?? <code>{type}</code> },
           { title: t.affected, wide: true, cell: (one) => <Chips texts={names(one)} /> },
           { title: t.delivery, cell: ({ delivery }) => <Badge tone={TONES[delivery]}>{t.deliveryStates[delivery]}</Badge> },
           { title: t.attempts, wide: true, number: true, cell: ({ attempts }) => attempts },

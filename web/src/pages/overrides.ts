@@ -4,6 +4,7 @@ import type { ComponentType } from "preact";
 import type { Scope } from "../api/path";
 import type { MenuKind } from "../api/resource";
 import type { Page } from "../components/router";
+import type { Cells } from "./declared/columns";
 
 interface Overrides {
   /** The last segment of the list's URL, if it is not the kind's plural. */
@@ -13,6 +14,8 @@ interface Overrides {
   detail?: (() => Promise<Page>) | null;
   /** The creation form of the derived list, which otherwise offers the YAML editor. */
   create?: () => Promise<ComponentType<{ scope: Scope }>>;
+  /** The replacements for cells of the derived list, which are also the facts of the derived detail page. */
+  cells?: () => Promise<Cells>;
   /** The content below the facts of the derived detail page. `view` is a resource of the kind. */
   panels?: () => Promise<ComponentType<{ view: any; scope: Scope }>>;
 }
@@ -42,8 +45,8 @@ const TABLE = {
   "network-load-balancer": { list: balancers("Balancers"), detail: balancers("BalancerDetail") },
   certificate: { list: balancers("Certificates"), detail: balancers("CertificateDetail") },
   "ssh-key": { list: tenant("SshKeys"), detail: null },
-  budget: { create: tenant("CreateBudget"), panels: tenant("BudgetPanels") },
-  "notification-channel": { create: tenant("CreateChannel"), panels: tenant("ChannelPanels") },
+  budget: { create: tenant("CreateBudget"), cells: tenant("BUDGET_CELLS"), panels: tenant("BudgetPanels") },
+  "notification-channel": { create: tenant("CreateChannel"), cells: tenant("CHANNEL_CELLS"), panels: tenant("ChannelPanels") },
   host: { list: region("Hosts"), detail: region("HostDetail") },
   "provider-network": { panels: region("ProviderNetworkPanels") },
   migration: { list: region("Migrations"), detail: null },

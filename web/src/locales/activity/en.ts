@@ -2,7 +2,8 @@
 
 /** The past tense and the infinitive of each action. Other actions are shown under their API names. */
 const verbs = {
-  put: ["changed", "change"],
+  // The entry of a refused PUT does not say whether the resource existed.
+  put: ["changed", "create or change"],
   get: ["read", "read"],
   create: ["created", "create"],
   delete: ["deleted", "delete"],

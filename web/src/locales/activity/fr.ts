@@ -4,7 +4,7 @@ import { isFeminine } from "../kinds";
 import type { activity as en } from "./en";
 
 const verbs: typeof en.verbs = {
-  put: ["modifié", "modifier"],
+  put: ["modifié", "créer ou de modifier"],
   get: ["consulté", "consulter"],
   create: ["créé", "créer"],
   delete: ["supprimé", "supprimer"],

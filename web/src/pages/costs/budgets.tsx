@@ -1,4 +1,4 @@
-// The forms of a budget, and the meter on its derived page.
+// The forms of a budget, and the amounts and the meter on its derived pages.
 
 import { useState } from "preact/hooks";
 import { withSpec } from "../../api/change";
@@ -19,6 +19,11 @@ import { usePrices } from "../price";
 const t = withCommonText({ en, fr });
 
 const BLANK = { name: "", amount: "", currency: "", workspace: "", percent: "80", enforced: false };
+
+export const BUDGET_CELLS = {
+  RATE: ({ spec, status }: Budget) => money(status.monthlyRate, spec.currency),
+  AMOUNT: ({ spec }: Budget) => money(spec.amount, spec.currency),
+};
 
 export function CreateBudget({ scope: { tenant } }: { scope: Scope }) {
   const [form, setForm] = useState(BLANK);

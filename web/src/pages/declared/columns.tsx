@@ -38,8 +38,11 @@ const FORMATS = {
   gigabytes: (values) => values.map(Number).map(plainSize).join(", "),
 } satisfies Record<string, (values: unknown[], view: Any, target?: Kind) => ComponentChildren>;
 
+/** Hand-written cells by the heading of their column. `view` is a resource of the kind. */
+export type Cells = Record<string, (view: any) => ComponentChildren>;
+
 /** Returns a kind's columns, except the computed ones and the reason, which the explanation replaces. */
-export function declaredColumns(kind: MenuKind, headings: Record<string, string> = {}) {
+export function declaredColumns(kind: MenuKind, headings: Record<string, string> = {}, cells: Cells = {}) {
   const columns: readonly { heading: string; format: keyof typeof FORMATS | "computed"; pointer?: string; target?: Kind }[] =
     DECLARATIONS[kind].columns;
   return columns.flatMap(({ heading, format, pointer = "", target }) => {
@@ -47,9 +50,10 @@ export function declaredColumns(kind: MenuKind, headings: Record<string, string>
     const isState = pointer === "/status/state";
     const keys = pointer.split("/").slice(1);
     const valueOf = (view: Any) => keys.reduce<unknown>((value, key) => (value as Record<string, unknown> | undefined)?.[key], view);
+    const cell = (view: Any) => (isState ? <State view={view} /> : FORMATS[format]([valueOf(view) ?? []].flat(), view, target) || "–");
     return {
       title: headings[heading] ?? t[HEADINGS[heading as CommonHeading]],
-      cell: (view: Any) => (isState ? <State view={view} /> : FORMATS[format]([valueOf(view) ?? []].flat(), view, target) || "–"),
+      cell: cells[heading] ?? cell,
       wide: format === "age",
       // The title of a detail page already shows the name and the state.
       isFact: format !== "name" && !isState,

@@ -15,13 +15,13 @@ import { CreateFromYaml } from "../resources";
 import { declaredColumns } from "./columns";
 
 export async function loadDeclaredPages(kind: MenuKind): Promise<{ list: Page; detail: Page }> {
-  const { create, panels } = OVERRIDES[kind] ?? {};
-  const [text, Create, Panels] = await Promise.all([kindEntry(kind)?.text?.(), create?.(), panels?.()]);
+  const { create, cells: loadCells, panels } = OVERRIDES[kind] ?? {};
+  const [text, Create, cells, Panels] = await Promise.all([kindEntry(kind)?.text?.(), create?.(), loadCells?.(), panels?.()]);
   const list: Page = ({ params: { tenant = "", workspace } }) => {
     const scope = { tenant, workspace };
     const { headings, intro, empty = t.noResourcesYet } = text?.[language] ?? {};
     return (
-      <ListFrame kind={kind} scope={scope} intro={intro} columns={declaredColumns(kind, headings)} empty={empty}>
+      <ListFrame kind={kind} scope={scope} intro={intro} columns={declaredColumns(kind, headings, cells)} empty={empty}>
         {Create ? <Create scope={scope} /> : <CreateFromYaml inside={collectionOfKind(kind, scope)} kind={kindTitle(kind)} />}
       </ListFrame>
     );
@@ -31,7 +31,7 @@ export async function loadDeclaredPages(kind: MenuKind): Promise<{ list: Page; d
     return (
       <DetailFrame view={view} actions={<DeleteAction view={view} hint={deleteHint} />} readOnlyReason={managedReason(view)}>
         <dl class="facts">
-          {declaredColumns(kind, headings).map(({ title, cell, isFact }) => isFact && <Fact term={title}>{cell(view)}</Fact>)}
+          {declaredColumns(kind, headings, cells).map(({ title, cell, isFact }) => isFact && <Fact term={title}>{cell(view)}</Fact>)}
         </dl>
         {Panels && <Panels view={view} scope={scope} />}
       </DetailFrame>
