@@ -393,7 +393,7 @@ kinds! {
         provider: Catalogue, scope: Global, metadata: Global, since: 6, export: No,
         spec: billing::PriceListSpec, status: Some(Status),
         quota: None, parts: No, deletion: Last, command: None, menu: None,
-        columns: [NAME, STATE, Text("VALID-FROM", "/spec/validFrom"), Text("CURRENCY", "/spec/currency"), Count("PRICES", "/spec/prices"), AGE],
+        columns: [NAME, STATE, Text("VALID-FROM", "/spec/validFrom"), Text("CURRENCY", "/spec/currency"), Count("PRICES", "/spec/prices"), AGE, REASON],
         with: [short_name],
     }
     Budget {

@@ -8,6 +8,8 @@ use crate::{Reference, Status, Timestamp};
 /// Extension of a block storage that is created from a snapshot: the `NAME` of a snapshot in the same workspace, or `NAME/VOLUME` if
 /// the snapshot has several volumes.
 pub const COPIED_FROM: &str = "rempart.storage/snapshot";
+/// Annotation on the temporary snapshots that an export takes, with the name of their source. No budget refuses them.
+pub const EXPORT_OF: &str = "rempart.export.of";
 
 /// The source of a snapshot: either one volume, or all volumes of an instance at the same point in time.
 #[field_rules]

@@ -127,6 +127,9 @@ async fn refusals_are_shown_and_tampering_is_detected() {
     ];
     assert_eq!(fixture.activity("prod").await, expected);
 
+    assert!(
+        fixture.rempart("audit checkpoint -t globex").unwrap_err().contains("Operators pass --all-tenants")
+    );
     let leaves = json!(fixture.alice.audit_leaves(Some("acme"), 0).await.expect("leaves")).to_string();
     assert!(leaves.contains("workspaces/prod") && !leaves.contains("globex"), "{leaves}");
     assert!(fixture.rempart("audit verify prod prod-2").expect("intact").contains("matches"));

@@ -35,25 +35,39 @@ pub struct Item {
     pub has_variants: bool,
     /// Its `ServiceCategory` in FOCUS.
     pub category: &'static str,
+    /// Its `ServiceSubcategory` there.
+    pub subcategory: &'static str,
 }
 
-const fn item(name: &'static str, kind: Kind, category: &'static str, has_variants: bool) -> Item {
-    Item { name, kind, is_storage: matches!(category.as_bytes(), b"Storage"), has_variants, category }
+const fn item(
+    name: &'static str,
+    kind: Kind,
+    [category, subcategory]: [&'static str; 2],
+    has_variants: bool,
+) -> Item {
+    Item {
+        name,
+        kind,
+        is_storage: matches!(category.as_bytes(), b"Storage"),
+        has_variants,
+        category,
+        subcategory,
+    }
 }
 
 /// All items. The first one of a kind is that for the resource itself.
 pub const ITEMS: &[Item] = &[
-    item(INSTANCE, Kind::Instance, "Compute", true),
-    item(STOPPED_INSTANCE, Kind::Instance, "Compute", true),
-    item(GPU, Kind::Instance, "Compute", true),
-    item(VOLUME, Kind::BlockStorage, "Storage", true),
-    item("snapshot", Kind::Snapshot, "Storage", false),
-    item("backup", Kind::Backup, "Storage", true),
-    item("image", Kind::Image, "Storage", false),
-    item("public-ip", Kind::PublicIp, "Networking", true),
-    item("load-balancer", Kind::LoadBalancer, "Networking", false),
-    item("nat-gateway", Kind::NatGateway, "Networking", false),
-    item("model-endpoint", Kind::ModelEndpoint, "AI and Machine Learning", false),
+    item(INSTANCE, Kind::Instance, ["Compute", "Virtual Machines"], true),
+    item(STOPPED_INSTANCE, Kind::Instance, ["Compute", "Virtual Machines"], true),
+    item(GPU, Kind::Instance, ["Compute", "Virtual Machines"], true),
+    item(VOLUME, Kind::BlockStorage, ["Storage", "Block Storage"], true),
+    item("snapshot", Kind::Snapshot, ["Storage", "Backup Storage"], false),
+    item("backup", Kind::Backup, ["Storage", "Backup Storage"], true),
+    item("image", Kind::Image, ["Storage", "Other (Storage)"], false),
+    item("public-ip", Kind::PublicIp, ["Networking", "Network Infrastructure"], true),
+    item("load-balancer", Kind::LoadBalancer, ["Networking", "Application Networking"], false),
+    item("nat-gateway", Kind::NatGateway, ["Networking", "Network Routing"], false),
+    item("model-endpoint", Kind::ModelEndpoint, ["AI and Machine Learning", "Generative AI"], false),
 ];
 
 impl Item {

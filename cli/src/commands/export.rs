@@ -36,6 +36,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use rempart_api::hardware::HardwareProfile;
+use rempart_api::snapshot::EXPORT_OF;
 use rempart_api::storage::BootMode;
 use rempart_api::{ErrorCode, Kind, Reference, ResourceView, Urn};
 use serde_json::json;
@@ -73,8 +74,6 @@ pub(crate) struct Export {
     instances: Vec<String>,
 }
 
-/// Annotation on the snapshots that an export takes; identifies their source.
-const SOURCE_ANNOTATION: &str = "rempart.export.of";
 /// Timeout for the request that deletes the snapshot when the command is interrupted.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum wait for the previous instance's snapshot to be deleted before the next one is taken.
@@ -82,7 +81,7 @@ const DELETE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// Returns whether a snapshot was taken by an export.
 fn is_export_snapshot(view: &ResourceView) -> bool {
-    view.annotations.as_ref().is_some_and(|all| all.contains_key(SOURCE_ANNOTATION))
+    view.annotations.as_ref().is_some_and(|all| all.contains_key(EXPORT_OF))
 }
 
 /// The resources of a workspace, by name.
@@ -416,7 +415,7 @@ impl Exporter<'_> {
         let mark = hex(&Sha256::digest(format!("{} {source}", self.manifest.id))[..6]);
         let snapshot = source.sibling(Kind::Snapshot, &format!("export-{mark}"));
         let field = if source.kind() == Kind::Instance { "instanceRef" } else { "blockStorageRef" };
-        let body = json!({ "annotations": { SOURCE_ANNOTATION: source.name() }, "spec": { field: Reference::to_urn(source) } });
+        let body = json!({ "annotations": { EXPORT_OF: source.name() }, "spec": { field: Reference::to_urn(source) } });
         let wait_options = WaitOptions { no_wait: false, timeout: None };
         // Record it before sending the request, because the response may be lost.
         self.hold(Some(snapshot.clone()));

@@ -23,7 +23,7 @@ Examples: rempart statement show
         #[command(flatten)]
         scope: Scope,
         /// Group by workspace, tenant, item or label:KEY [default: workspace, or tenant with --all-tenants]
-        #[arg(long, value_name = "GROUPING")]
+        #[arg(value_parser = parse_grouping, long, value_name = "GROUPING")]
         by: Option<String>,
     },
     /// Write the lines of a month to standard output
@@ -103,6 +103,11 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
             Ok(())
         }
     }
+}
+
+fn parse_grouping(text: &str) -> std::result::Result<String, &'static str> {
+    let is_known = matches!(text, "workspace" | "tenant" | "item") || text.starts_with("label:");
+    is_known.then(|| text.to_owned()).ok_or("must be workspace, tenant, item or label:KEY")
 }
 
 async fn show(session: &Session<'_>, scope: &Scope, grouping: Option<&str>) -> Result<()> {

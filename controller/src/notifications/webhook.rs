@@ -44,7 +44,12 @@ fn signature(secret: &SigningSecret, id: &str, unix_seconds: i64, body: &str) ->
 /// Describes the innermost cause. The outer ones repeat the URL, which may hold a credential and would reach the log.
 fn unreachable(error: &(dyn Error + 'static)) -> DeliveryError {
     let cause = std::iter::successors(Some(error), |error| (*error).source()).last().map(ToString::to_string);
-    DeliveryError::Unreachable(cause.unwrap_or_default().chars().take(MAX_CAUSE_CHARS).collect())
+    // These are the words of rustls for a server that answers in plain HTTP.
+    let cause = match cause.unwrap_or_default() {
+        cause if cause.contains("corrupt message") => "it does not use HTTPS on that port".to_owned(),
+        cause => cause,
+    };
+    DeliveryError::Unreachable(cause.chars().take(MAX_CAUSE_CHARS).collect())
 }
 
 impl WebhookClient {

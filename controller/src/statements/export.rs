@@ -121,6 +121,7 @@ impl LineWriter {
             ("ContractedUnitPrice", price),
             ("BillingCurrency", currency),
             ("ServiceCategory", item.map_or("Other", |item| item.category).to_owned()),
+            ("ServiceSubcategory", item.map_or("Other (Other)", |item| item.subcategory).to_owned()),
             ("ServiceName", format!("Rempart {noun}")),
             ("RegionId", self.region.clone()),
             ("RegionName", self.region.clone()),

@@ -22,8 +22,8 @@ const FOREIGN_KINDS: Exceptions = &[
         "ModelEndpoint Network NetworkSku Nic PublicIp Role RoleAssignment RouteTable Session Snapshot StorageSku",
     ),
     ("core", "NatGateway ProviderNetwork Subnet TokenRevocation User WorkspaceQuota"),
-    // SKUs can have a price.
-    ("billing", "InstanceSku StorageSku"),
+    // SKUs can have a price, the variants of some items can be checked, and budgets exempt the snapshots of exports.
+    ("billing", "Backup BackupTarget InstanceSku PublicIp Snapshot StorageSku"),
     // A workspace contains networks.
     ("iam", "Network"),
     // Endpoints answer the challenges of their certificates.

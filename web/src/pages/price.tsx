@@ -61,11 +61,10 @@ export function annotatedPrice(sku: Priced, unit: Unit): Price | undefined {
 
 const times = (price: Price | undefined, count: number) => (price && count > 0 ? { ...price, amount: price.amount * count } : undefined);
 
-/** Returns the price of `count` units of a SKU. The server lists neither tenants' own SKUs nor, before cluster version 6, any other. */
+/** Returns the price of `count` units of a SKU. Before cluster version 6 the server lists no prices, so the annotation is read here. */
 export function priceOf(prices: Prices, sku: Priced, unit: Unit, count = 1): Price | undefined {
   if (!prices || !sku) return undefined;
-  const own = sku.metadata.tenant !== "public" || !prices.length ? annotatedPrice(sku, unit) : undefined;
-  return times(own ?? listedPrice(prices, SKU_ITEMS[unit], sku.metadata.name), count);
+  return times(prices.length ? listedPrice(prices, SKU_ITEMS[unit], sku.metadata.name) : annotatedPrice(sku, unit), count);
 }
 
 export const gpuPrice = (prices: Prices, { spec: { gpu } }: Sku) => gpu && times(listedPrice(prices, "gpu", gpu.model), gpu.count);

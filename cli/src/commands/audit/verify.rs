@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use rempart_api::audit::tree::{LeafPage, TreeStatus};
+use rempart_api::client::ClientError;
 use rempart_transparency_log::{Checkpoint, Tree, VerifierKey};
 use serde_json::json;
 
@@ -60,12 +61,20 @@ pub(super) async fn run(session: &Session<'_>, tenant: Option<&str>, command: &C
     }
 }
 
+fn failed(session: &Session<'_>, tenant: Option<&str>, operation: &str, error: &ClientError) -> Failure {
+    match (tenant, error.status()) {
+        (Some(_), Some(403)) => Failure::of_call(operation, error)
+            .next("Only the tenant's administrators may do this. Operators pass --all-tenants"),
+        _ => session.failed(operation, error),
+    }
+}
+
 async fn status(session: &Session<'_>, tenant: Option<&str>, from: u64) -> Result<TreeStatus> {
     session
         .client
         .audit_tree(tenant, from)
         .await
-        .map_err(|error| session.failed("read the audit trail's checkpoint", &error))
+        .map_err(|error| failed(session, tenant, "read the audit trail's checkpoint", &error))
 }
 
 async fn leaves(session: &Session<'_>, tenant: Option<&str>, from: u64) -> Result<LeafPage> {
@@ -73,7 +82,7 @@ async fn leaves(session: &Session<'_>, tenant: Option<&str>, from: u64) -> Resul
         .client
         .audit_leaves(tenant, from)
         .await
-        .map_err(|error| session.failed("read the audit trail", &error))
+        .map_err(|error| failed(session, tenant, "read the audit trail", &error))
 }
 
 async fn print_checkpoint(session: &Session<'_>, tenant: Option<&str>) -> Result<()> {
@@ -165,7 +174,7 @@ async fn verify(session: &Session<'_>, tenant: Option<&str>, options: &Verify) -
         );
     }
     if newer > 0 {
-        report += &format!("{newer} newer entries need a newer checkpoint.\n");
+        report += &format!("Newer entries, which need a newer checkpoint: {newer}.\n");
     }
     session.screen.print(&report)
 }

@@ -16,6 +16,11 @@ use crate::core::tx::Tx;
 /// The limit on a tenant's budgets, all of which `apply` reads for each new billable resource.
 const MAX_BUDGETS: usize = 1000;
 
+/// Rounds an amount for people. It rounds up, so that a rate above a budget never looks equal to it.
+fn in_cents(amount: Amount) -> Amount {
+    Amount(amount.0.next_multiple_of(10_000))
+}
+
 /// A budget with its name.
 #[derive(Clone, Copy)]
 pub(super) struct Budget<'a> {
@@ -44,11 +49,11 @@ impl Budget<'_> {
 
     /// Formats an amount with the budget's currency.
     pub(super) fn money(self, amount: Amount) -> String {
-        format!("{amount} {}", self.spec.currency)
+        format!("{} {}", in_cents(amount), self.spec.currency)
     }
 
     fn rate(self, state: &State) -> MonthlyRate {
-        Pricing::new(state, state.core.clock, &[self.urn.tenant()]).rate(state, &self.owner(), [])
+        Pricing::new(state, state.core.clock).rate(state, &self.owner(), [])
     }
 }
 
@@ -66,7 +71,8 @@ impl State {
         let budget = Budget { urn: &object.urn, spec };
         let rate = budget.rate(self).in_currency(&spec.currency);
         let event = if rate > budget.limit() { EventType::BudgetExceeded } else { EventType::BudgetWarning };
-        (rate > budget.warning_level()).then(|| (event, format!("{rate} / {}", budget.money(budget.limit()))))
+        (rate > budget.warning_level())
+            .then(|| (event, format!("{} / {}", in_cents(rate), budget.money(budget.limit()))))
     }
 
     /// Returns whether `owner` is a tenant with a budget that can refuse requests.
@@ -97,7 +103,7 @@ impl SpecRules for BudgetSpec {
             )));
         }
         // A budget in a currency that no price has would silently allow everything.
-        let pricing = Pricing::new(&tx.state, tx.now, &[object.urn.tenant()]);
+        let pricing = Pricing::new(&tx.state, tx.now);
         let known = pricing.tariff.currencies();
         let is_unchanged = put.old.is_some_and(|old| old.currency == self.currency);
         if !is_unchanged && !known.is_empty() && !known.contains(self.currency.as_str()) {
@@ -110,7 +116,7 @@ impl SpecRules for BudgetSpec {
 
     fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
         let rate = Budget { urn: &object.urn, spec: self }.rate(state);
-        fields.set("monthlyRate", rate.in_currency(&self.currency));
+        fields.set("monthlyRate", in_cents(rate.in_currency(&self.currency)));
     }
 
     fn explain(&self, state: &State, object: &Object) -> Option<Explanation> {
@@ -118,7 +124,13 @@ impl SpecRules for BudgetSpec {
         let rates = budget.rate(state);
         let rate = rates.in_currency(&self.currency);
         let (spent, limit) = (budget.money(rate), budget.money(budget.limit()));
-        let (reason, message) = if rate > budget.limit() {
+        let (reason, message) = if rate > budget.limit() && budget.is_enforced() {
+            let why = message!(
+                "budget.above-enforced",
+                "The monthly rate of {spent} is above the budget of {limit}. Nothing is stopped, but new spending is refused; delete or shrink resources, or raise the budget."
+            );
+            ("BudgetExceeded", why)
+        } else if rate > budget.limit() {
             let why = message!(
                 "budget.above",
                 "The monthly rate of {spent} is above the budget of {limit}. Nothing is stopped; delete or shrink resources, or raise the budget."

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use rempart_api::billing::{Amount, Item};
 use rempart_api::{Kind, Timestamp, Urn};
 
-use super::tariff::{PRICED_SKUS, Product, Tariff};
+use super::tariff::{PRICED_SKUS, Tariff};
 use crate::core::object::{Meters, Object};
 use crate::core::ownership::{Part, desired_parts};
+use crate::core::state::State;
 use crate::core::state::commitments::{ItemVariant, quantities};
 use crate::core::state::usage::owners;
-use crate::core::state::{SHARED_TENANT, State};
 
 /// A monthly rate, by currency.
 #[derive(Default)]
@@ -36,9 +36,9 @@ pub(super) struct Pricing {
 }
 
 impl Pricing {
-    /// Takes the prices that apply to `tenants` at `now`, or at the cluster's clock if that is later.
-    pub(super) fn new(state: &State, now: Timestamp, tenants: &[&str]) -> Pricing {
-        Pricing { tariff: Tariff::of_tenants(state, tenants), moment: now.max(state.core.clock) }
+    /// Takes the prices that apply at `now`, or at the cluster's clock if that is later.
+    pub(super) fn new(state: &State, now: Timestamp) -> Pricing {
+        Pricing { tariff: Tariff::new(state, []), moment: now.max(state.core.clock) }
     }
 
     /// Returns the rate of the tenant or workspace `owner`, without the resources in `excluded`.
@@ -69,8 +69,8 @@ impl Pricing {
         }
         let mut rate = MonthlyRate::default();
         for ((item, variant), quantity) in sums {
-            let product = product(state, tenant, item, variant.as_deref());
-            let Some(price) = self.tariff.price_at(self.moment, product) else { continue };
+            let variant = variant.as_deref().map(|variant| stored_name(state, tenant, item, variant));
+            let Some(price) = self.tariff.price_at(self.moment, item, variant) else { continue };
             let unit = if Item::named(item).is_some_and(|item| item.is_storage) { 1 << 30 } else { 1 };
             *rate.0.entry(price.currency).or_default() += price.monthly.share(quantity, unit);
         }
@@ -78,13 +78,11 @@ impl Pricing {
     }
 }
 
-/// Returns a product as usage records name it. A reference can spell a SKU in several ways.
-fn product<'a>(state: &'a State, tenant: &str, item: &'a str, variant: Option<&'a str>) -> Product<'a> {
+/// Returns the name under which usage records have a variant. A reference can spell a SKU in several ways.
+fn stored_name<'a>(state: &'a State, tenant: &str, item: &str, variant: &'a str) -> &'a str {
     let kind = PRICED_SKUS.iter().find(|(_, priced)| *priced == item).map(|(kind, _)| *kind);
-    match kind.zip(variant).and_then(|(kind, name)| state.find_sku(&Urn::in_tenant(kind, tenant, name))) {
-        Some(sku) => Product { item, variant: Some(sku.urn.name()), catalogue: sku.urn.tenant() },
-        None => Product { item, variant, catalogue: SHARED_TENANT },
-    }
+    let sku = kind.and_then(|kind| state.find_sku(&Urn::in_tenant(kind, tenant, variant)));
+    sku.map_or(variant, |sku| sku.urn.name())
 }
 
 /// Returns the quantities of a desired part, which need not exist yet.

@@ -3,26 +3,44 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rempart_api::Kind;
-use rempart_api::billing::{ITEMS, Item, ListedPrice, PriceListSpec, is_currency};
+use rempart_api::billing::{GPU, ITEMS, Item, ListedPrice, PriceListSpec, is_currency};
+use rempart_api::{Kind, Urn};
 
 use super::tariff::canonical_variant;
+use crate::core::explanation::Explanation;
 use crate::core::object::{Meters, Object};
 use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{Admission, Admitted, Spec, SpecRules, check_count, check_text, without};
-use crate::core::state::State;
+use crate::core::state::{SHARED_TENANT, State};
 use crate::core::tx::Tx;
 
 const MAX_PRICES: usize = 500;
+/// The codes of ISO 4217. A mistyped currency would stay on statements for ever, and FOCUS allows no others.
+const CURRENCIES: &str = "\
+    AED AFN ALL AMD ANG AOA ARS AUD AWG AZN BAM BBD BDT BGN BHD BIF BMD BND BOB BOV BRL BSD BTN BWP BYN BZD CAD CDF CHE CHF \
+    CHW CLF CLP CNY COP COU CRC CUC CUP CVE CZK DJF DKK DOP DZD EGP ERN ETB EUR FJD FKP GBP GEL GHS GIP GMD GNF GTQ GYD HKD \
+    HNL HRK HTG HUF IDR ILS INR IQD IRR ISK JMD JOD JPY KES KGS KHR KMF KPW KRW KWD KYD KZT LAK LBP LKR LRD LSL LYD MAD MDL \
+    MGA MKD MMK MNT MOP MRU MUR MVR MWK MXN MXV MYR MZN NAD NGN NIO NOK NPR NZD OMR PAB PEN PGK PHP PKR PLN PYG QAR RON RSD \
+    RUB RWF SAR SBD SCR SDG SEK SGD SHP SLE SLL SOS SRD SSP STN SVC SYP SZL THB TJS TMT TND TOP TRY TTD TWD TZS UAH UGX USD \
+    USN UYI UYU UYW UZS VED VES VND VUV WST XAF XAG XAU XBA XBB XBC XBD XCD XCG XDR XOF XPD XPF XPT XSU XTS XUA XXX YER ZAR \
+    ZMW ZWG ZWL";
 
 impl SpecRules for PriceListSpec {
-    without!(secrets, zone, usage, status, explain, dependents);
+    without!(secrets, zone, usage, status, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if self.start().is_none() {
             faults.add("/spec/validFrom", message!("price.date", "must be a date such as 2027-02-01"));
         }
-        check_currency(faults, &self.currency);
+        if !CURRENCIES.split(' ').any(|code| code == self.currency) {
+            faults.add(
+                "/spec/currency",
+                message!(
+                    "price.unknown-currency",
+                    "must be a code of ISO 4217 in capital letters, such as EUR"
+                ),
+            );
+        }
         self.provider_name.iter().for_each(|name| check_text(faults, "/spec/providerName", name, 128));
         check_count(faults, "/spec/prices", self.prices.len(), 1, MAX_PRICES);
         let mut priced = BTreeSet::new();
@@ -54,6 +72,19 @@ impl SpecRules for PriceListSpec {
         Ok(put.activate(tx, object))
     }
 
+    fn explain(&self, state: &State, _object: &Object) -> Option<Explanation> {
+        let (item, variant) = self.prices.iter().find_map(|price| {
+            let variant =
+                price.variant.as_deref().filter(|variant| !variant_exists(state, &price.item, variant))?;
+            Some((&price.item, variant))
+        })?;
+        let why = message!(
+            "price.unknown-variant",
+            "The item {item} has no variant {variant} at present, so that price may apply to nothing. Check its spelling."
+        );
+        Some(Explanation::shared("UnknownVariant", why))
+    }
+
     fn meters(&self, _state: &State, _object: &Object) -> Option<Meters> {
         Some(Meters { prices: Some(Arc::new(self.clone())), ..Meters::default() })
     }
@@ -65,6 +96,21 @@ pub(super) fn check_currency(faults: &mut Vec<FieldError>, currency: &str) {
             "/spec/currency",
             message!("price.currency", "must be a code of three capital letters, such as EUR"),
         );
+    }
+}
+
+/// Returns whether anything has this variant. A list may still name others, such as a SKU that is planned or withdrawn.
+fn variant_exists(state: &State, item: &str, variant: &str) -> bool {
+    let wanted = canonical_variant(variant);
+    let has_sku = |kind: Kind| {
+        state.of_tenant(kind, SHARED_TENANT).any(|sku| canonical_variant(sku.urn.name()) == wanted)
+    };
+    match Item::named(item).map(|item| item.kind) {
+        Some(Kind::Instance) if item != GPU => has_sku(Kind::InstanceSku),
+        Some(Kind::BlockStorage) => has_sku(Kind::StorageSku),
+        Some(Kind::Backup) => state.get(&Urn::global(Kind::BackupTarget, &wanted)).is_some(),
+        Some(Kind::PublicIp) => matches!(wanted.as_str(), "ipv4" | "ipv6"),
+        _ => true,
     }
 }
 
@@ -96,6 +142,8 @@ fn check_price(faults: &mut Vec<FieldError>, pointer: &str, price: &ListedPrice)
 
 /// Returns the meters of a SKU whose annotation `key` may give the price of `item`.
 pub(crate) fn annotated_price(sku: &Object, key: &str, item: &str) -> Option<Meters> {
-    let prices = PriceListSpec::of_annotation(sku.annotations.get(key)?, item, sku.urn.name())?;
+    // Prices are found by the name of a SKU, so only one catalogue may have any.
+    let annotation = sku.annotations.get(key).filter(|_| sku.urn.tenant() == SHARED_TENANT)?;
+    let prices = PriceListSpec::of_annotation(annotation, item, sku.urn.name())?;
     Some(Meters { prices: Some(Arc::new(prices)), ..Meters::default() })
 }

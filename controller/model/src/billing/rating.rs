@@ -3,11 +3,10 @@
 //! An item costs its monthly price times its share of the calendar month. Quantities are added up exactly, and each line is rounded once.
 //! Closed statements are computed again whenever they are read, so these rules must never change for existing data.
 
+use rempart_api::Timestamp;
 use rempart_api::billing::{Item, Month, StatementLine};
-use rempart_api::{Timestamp, Urn};
 
 use super::tariff::{Price, Tariff};
-use crate::core::state::SHARED_TENANT;
 use crate::core::tx::metering::UsageRecord;
 
 const BILLION: u128 = 1_000_000_000;
@@ -61,9 +60,8 @@ impl Rater {
         if !is_same_resource {
             self.line_count = 0;
         }
-        let catalogue = record.meters.sku.as_ref().map_or(SHARED_TENANT, Urn::tenant);
         for (item, variant, count) in record.meters.items(record.urn.kind()) {
-            for period in self.tariff.periods(item.name, variant, catalogue) {
+            for period in self.tariff.periods(item.name, variant) {
                 let (from, to) = (from.max(period.from), to.min(period.to));
                 if from >= to {
                     continue;

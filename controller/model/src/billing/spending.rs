@@ -1,19 +1,20 @@
 //! Compares the monthly rates before and after a request, to show its price and to enforce budgets.
 //!
 //! Invariants: only a request that raises a rate is refused, so a tenant above its budget can still change and delete resources; the
-//! control plane's own entries and restores from backups are never refused.
+//! control plane's own entries, restores from backups and the snapshots of exports are never refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::action::InstanceAction;
 use rempart_api::backup::RESTORED_FROM;
 use rempart_api::billing::{Amount, CostChange, Item};
+use rempart_api::snapshot::EXPORT_OF;
 use rempart_api::{ErrorCode, Kind, Timestamp, Urn};
 use uuid::Uuid;
 
 use super::budgets::Budget;
 use super::monthly_rate::{MonthlyRate, Pricing};
-use crate::core::command::{BatchOrigin, BatchStep, Command};
+use crate::core::command::{BatchOrigin, Command};
 use crate::core::message::Message;
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::Refusal;
@@ -24,22 +25,25 @@ impl Command {
     /// Returns whether a budget may refuse the command.
     pub(crate) fn is_spending(&self) -> bool {
         match self {
-            Command::Put(put) | Command::Create(put) => Item::of(put.urn.kind()).is_some(),
+            Command::Put(put) | Command::Create(put) => match put.urn.kind() {
+                // A tenant must always be able to leave.
+                Kind::Snapshot => !put.annotations.contains_key(EXPORT_OF),
+                kind => Item::of(kind).is_some(),
+            },
             Command::Instance(command) => matches!(command.action, InstanceAction::Resize(_)),
-            Command::Batch(batch) => batch.origin.is_spending(&batch.steps),
+            Command::Batch(batch) => batch.origin.is_spending(),
             _ => false,
         }
     }
 }
 
 impl BatchOrigin {
-    /// Returns whether a budget may refuse a batch of these steps.
-    pub(crate) fn is_spending(&self, steps: &[BatchStep]) -> bool {
-        let restores = |step: &BatchStep| matches!(step, BatchStep::Create { put, .. } if put.extensions.contains_key(RESTORED_FROM));
+    /// Returns whether a budget may refuse a batch of this origin.
+    pub(crate) fn is_spending(&self) -> bool {
         match self {
             BatchOrigin::Client => true,
             // A restored volume is of no use without its instance and addresses.
-            BatchOrigin::Workflow { .. } => !steps.iter().any(restores),
+            BatchOrigin::Workflow { name, .. } => name != "restore",
             // The parts of a composite resource have been counted with its own request.
             BatchOrigin::Composite(_) => false,
         }
@@ -100,10 +104,7 @@ impl<'a> Spending<'a> {
                     .map(|volume| &**volume),
             );
         }
-        let tenants =
-            Vec::from_iter(scopes.iter().filter(|owner| owner.kind() == Kind::Tenant).map(Urn::name));
-        let pricing = Pricing::new(after, now, &tenants);
-        Spending { before, after, pricing, owners: scopes, replaced, restored }
+        Spending { before, after, pricing: Pricing::new(after, now), owners: scopes, replaced, restored }
     }
 
     /// Returns the change of the monthly cost in each currency.

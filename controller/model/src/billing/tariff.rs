@@ -10,7 +10,6 @@ use rempart_api::billing::{
 };
 use rempart_api::{Kind, Timestamp};
 
-use crate::core::object::Object;
 use crate::core::state::{SHARED_TENANT, State};
 use crate::core::tx::metering::UsageRecord;
 
@@ -45,21 +44,11 @@ struct PriceSource {
 /// The history of prices over a period.
 #[derive(Debug, Clone)]
 pub struct Tariff {
-    /// The sources of each catalogue. Price lists belong to the shared one.
-    sources: BTreeMap<String, Vec<PriceSource>>,
+    sources: Vec<PriceSource>,
     /// The periods that cost nothing.
     waived: Vec<(Timestamp, Timestamp)>,
-    /// The periods of each item, variant and catalogue that has been looked up.
-    periods: BTreeMap<(&'static str, Option<String>, String), Vec<PricePeriod>>,
-}
-
-/// Something that can have a price.
-#[derive(Clone, Copy)]
-pub(super) struct Product<'a> {
-    pub(super) item: &'a str,
-    pub(super) variant: Option<&'a str>,
-    /// The tenant of the SKU that the variant names.
-    pub(super) catalogue: &'a str,
+    /// The periods of each item and variant that has been looked up.
+    periods: BTreeMap<(&'static str, Option<String>), Vec<PricePeriod>>,
 }
 
 /// Returns the form in which variants are compared. Like references to SKUs, it ignores case and the prefix `seca.`.
@@ -71,40 +60,14 @@ pub(super) fn canonical_variant(variant: &str) -> String {
 impl Tariff {
     /// Creates the tariff from the open intervals of prices in `state`, and the closed ones that overlap the period of interest.
     pub fn new(state: &State, closed: impl IntoIterator<Item = UsageRecord>) -> Tariff {
-        let skus = PRICED_SKUS.iter().flat_map(|(kind, _)| state.of_kind(*kind));
-        Tariff::with_skus(state, skus, closed)
-    }
-
-    /// Creates the tariff of the present and announced prices that apply to `tenants`.
-    pub(super) fn of_tenants(state: &State, tenants: &[&str]) -> Tariff {
-        let catalogues = tenants.iter().copied().chain([SHARED_TENANT]);
-        let skus = catalogues
-            .flat_map(|tenant| PRICED_SKUS.iter().flat_map(move |(kind, _)| state.of_tenant(*kind, tenant)));
-        Tariff::with_skus(state, skus, [])
-    }
-
-    fn with_skus<'a>(
-        state: &'a State,
-        skus: impl Iterator<Item = &'a Arc<Object>>,
-        closed: impl IntoIterator<Item = UsageRecord>,
-    ) -> Tariff {
+        let skus = PRICED_SKUS.iter().flat_map(|(kind, _)| state.of_tenant(*kind, SHARED_TENANT));
         let open = state.of_kind(Kind::PriceList).chain(skus).filter_map(|object| state.open_record(object));
-        let mut sources: BTreeMap<String, Vec<PriceSource>> = BTreeMap::new();
-        for UsageRecord { urn, from, to, meters, .. } in closed.into_iter().chain(open) {
-            let Some((start, list)) = meters.prices.and_then(|list| Some((list.start()?, list))) else {
-                continue;
-            };
-            let (catalogue, name) = match urn.kind() {
-                Kind::PriceList => (SHARED_TENANT, Some(urn.name().to_owned())),
-                _ => (urn.tenant(), None),
-            };
-            sources.entry(catalogue.to_owned()).or_default().push(PriceSource {
-                from: from.max(start),
-                to,
-                name,
-                list,
-            });
-        }
+        let source = |record: UsageRecord| {
+            let list = record.meters.prices?;
+            let name = (record.urn.kind() == Kind::PriceList).then(|| record.urn.name().to_owned());
+            Some(PriceSource { from: record.from.max(list.start()?), to: record.to, name, list })
+        };
+        let sources = closed.into_iter().chain(open).filter_map(source).collect();
         let waived = state.core.metered.as_ref().map(|metered| metered.waived.clone()).unwrap_or_default();
         Tariff { sources, waived, periods: BTreeMap::new() }
     }
@@ -114,28 +77,24 @@ impl Tariff {
         self.list_at(moment)?.list.provider_name.as_deref()
     }
 
-    fn sources_of(&self, catalogue: &str) -> &[PriceSource] {
-        self.sources.get(catalogue).map_or(&[], Vec::as_slice)
-    }
-
-    fn sources_at<'a>(
-        &'a self,
-        moment: Timestamp,
-        catalogue: &str,
-    ) -> impl Iterator<Item = &'a PriceSource> + use<'a> {
-        self.sources_of(catalogue).iter().filter(move |source| (source.from..source.to).contains(&moment))
+    fn sources_at(&self, moment: Timestamp) -> impl Iterator<Item = &PriceSource> {
+        self.sources.iter().filter(move |source| (source.from..source.to).contains(&moment))
     }
 
     fn list_at(&self, moment: Timestamp) -> Option<&PriceSource> {
-        self.sources_at(moment, SHARED_TENANT)
+        self.sources_at(moment)
             .filter(|source| source.name.is_some())
             .max_by_key(|source| &source.list.valid_from)
     }
 
-    /// Returns the entry that sets a price at `moment`: the annotation of a tenant's own SKU, else the list's for the variant, else the
-    /// annotation of the shared SKU, else the list's for all variants.
-    fn entry_at(&self, moment: Timestamp, product: Product<'_>) -> Option<(&PriceSource, &ListedPrice)> {
-        let Product { item, variant, catalogue } = product;
+    /// Returns the entry that sets a price at `moment`: the list's for the variant, else the SKU's annotation, else the list's for all
+    /// variants.
+    fn entry_at(
+        &self,
+        moment: Timestamp,
+        item: &str,
+        variant: Option<&str>,
+    ) -> Option<(&PriceSource, &ListedPrice)> {
         let listed = |variant: Option<&str>| {
             let (source, variant) = (self.list_at(moment)?, variant.map(canonical_variant));
             let is_wanted = |price: &&ListedPrice| {
@@ -144,48 +103,37 @@ impl Tariff {
             Some((source, source.list.prices.iter().find(is_wanted)?))
         };
         // Two SKUs can have the same canonical name, so an annotation needs the exact one.
-        let annotated = |catalogue: &str| {
-            let annotations = self.sources_at(moment, catalogue).filter(|source| source.name.is_none());
+        let annotated = || {
+            let annotations = self.sources_at(moment).filter(|source| source.name.is_none());
             let mut entries = annotations.filter_map(|source| Some((source, source.list.prices.first()?)));
             entries.find(|(_, price)| price.item == item && price.variant.as_deref() == variant)
         };
-        let own = (catalogue != SHARED_TENANT).then(|| annotated(catalogue)).flatten();
-        let entry =
-            own.or_else(|| listed(variant)).or_else(|| annotated(SHARED_TENANT)).or_else(|| listed(None));
-        entry.or_else(|| {
-            (item == STOPPED_INSTANCE)
-                .then(|| self.entry_at(moment, Product { item: INSTANCE, ..product }))?
-        })
+        let entry = listed(variant).or_else(annotated).or_else(|| listed(None));
+        entry.or_else(|| (item == STOPPED_INSTANCE).then(|| self.entry_at(moment, INSTANCE, variant))?)
     }
 
-    pub(super) fn price_at(&self, moment: Timestamp, product: Product<'_>) -> Option<Price> {
-        let (source, price) = self.entry_at(moment, product)?;
+    pub(super) fn price_at(&self, moment: Timestamp, item: &str, variant: Option<&str>) -> Option<Price> {
+        let (source, price) = self.entry_at(moment, item, variant)?;
         Some(Price { monthly: price.amount()?, currency: source.list.currency.clone() })
     }
 
     /// Returns the currencies of all present and announced prices.
     pub(super) fn currencies(&self) -> BTreeSet<&str> {
-        self.sources.values().flatten().map(|source| source.list.currency.as_str()).collect()
+        self.sources.iter().map(|source| source.list.currency.as_str()).collect()
     }
 
     /// Returns the periods of an item in order. They leave out the waived ones.
-    pub(super) fn periods(
-        &mut self,
-        item: &'static str,
-        variant: Option<&str>,
-        catalogue: &str,
-    ) -> &[PricePeriod] {
-        let catalogue = if self.sources.contains_key(catalogue) { catalogue } else { SHARED_TENANT };
-        let key = (item, variant.map(str::to_owned), catalogue.to_owned());
+    pub(super) fn periods(&mut self, item: &'static str, variant: Option<&str>) -> &[PricePeriod] {
+        let key = (item, variant.map(str::to_owned));
         if !self.periods.contains_key(&key) {
-            self.periods.insert(key.clone(), self.find_periods(Product { item, variant, catalogue }));
+            self.periods.insert(key.clone(), self.find_periods(item, variant));
         }
         &self.periods[&key]
     }
 
-    fn find_periods(&self, product: Product<'_>) -> Vec<PricePeriod> {
-        let sources = self.sources_of(SHARED_TENANT).iter().chain(self.sources_of(product.catalogue));
-        let spans = sources.map(|source| (source.from, source.to)).chain(self.waived.iter().copied());
+    fn find_periods(&self, item: &str, variant: Option<&str>) -> Vec<PricePeriod> {
+        let spans =
+            self.sources.iter().map(|source| (source.from, source.to)).chain(self.waived.iter().copied());
         let ends = [Timestamp::default(), Timestamp::MAX];
         let bounds: BTreeSet<Timestamp> = spans.flat_map(<[Timestamp; 2]>::from).chain(ends).collect();
         let mut periods: Vec<PricePeriod> = Vec::new();
@@ -193,7 +141,7 @@ impl Tariff {
             if self.waived.iter().any(|(start, end)| (*start..*end).contains(&from)) {
                 continue;
             }
-            let price = self.price_at(from, product);
+            let price = self.price_at(from, item, variant);
             match periods.last_mut() {
                 Some(last) if last.to == from && last.price == price => last.to = to,
                 _ => periods.push(PricePeriod { from, to, price }),
@@ -206,7 +154,7 @@ impl Tariff {
 impl State {
     /// Returns the prices that apply at `now`, which is on the caller's clock.
     pub fn current_prices(&self, now: Timestamp) -> CurrentPrices {
-        let (tariff, now) = (Tariff::of_tenants(self, &[]), now.max(self.core.clock));
+        let (tariff, now) = (Tariff::new(self, []), now.max(self.core.clock));
         let listed = tariff.list_at(now).into_iter().flat_map(|source| &source.list.prices);
         let mut wanted: BTreeSet<(&str, Option<&str>)> =
             listed.map(|price| (price.item.as_str(), price.variant.as_deref())).collect();
@@ -221,11 +169,7 @@ impl State {
         }
         let mut prices = CurrentPrices::default();
         for (item, variant) in wanted {
-            let Some((source, entry)) =
-                tariff.entry_at(now, Product { item, variant, catalogue: SHARED_TENANT })
-            else {
-                continue;
-            };
+            let Some((source, entry)) = tariff.entry_at(now, item, variant) else { continue };
             let mut price = CurrentPrice::default();
             (price.item, price.variant) = (item.to_owned(), variant.map(str::to_owned));
             (price.monthly, price.currency) =

@@ -126,26 +126,24 @@ fn prices_never_apply_before_they_are_saved() {
 }
 
 #[test]
-fn annotation_of_a_tenants_own_sku_applies_to_that_sku_only() {
-    let (mut world, sku) = (world(), Urn::in_tenant(Kind::InstanceSku, "t1", "seca.dxs"));
+fn annotation_outside_the_shared_catalogue_prices_nothing() {
+    let (mut world, sku) = (World::for_migrations(), Urn::in_tenant(Kind::InstanceSku, "t1", "seca.dxs"));
     world.created(&sku, json!({"vCPU": 1, "ram": 1}));
     world.edit(&sku, |put| _ = put.annotations.insert(MONTHLY_PRICE.into(), "7 EUR".into())).unwrap();
-    world.created(&volume("second"), volume_spec(1));
-    let spec =
-        json!({"skuRef": "skus/seca.dxs", "zone": "a", "bootVolume": {"deviceRef": "block-storages/second"}});
-    world.created(&instance("own"), spec);
-    world.settle();
     wait_for_day(&mut world, 29);
-    let closed = lines(&world);
-    let amount = |name: &str| json!(closed.iter().find(|line| line.name == name).unwrap().amount);
-    assert_eq!([amount("vm"), amount("own")], ["28.00", "7.00"]);
-
-    world.deleted(&instance("vm"));
-    let budget = Urn::in_tenant(Kind::Budget, "t1", "b");
-    world.created(&budget, json!({"amount": 100, "currency": "EUR", "forWorkspace": "w1"}));
-    assert_eq!(world.status(&budget)["monthlyRate"], "7.09");
     world.deleted(&sku);
-    assert_eq!(lines(&world), closed);
+    assert_eq!(charges(&world), ["instance 0.00"]);
+}
+
+#[test]
+fn typing_errors_in_a_price_list_are_refused_or_pointed_out() {
+    let (mut world, urn) = (world(), price_list("first"));
+    assert!(!world.status(&urn).to_string().contains("UnknownVariant"));
+    let mut list = prices("2027-01-01", json!([{"item": "instance", "variant": "dsx", "monthly": "1"}]));
+    world.updated(&urn, list.clone());
+    assert!(world.status(&urn).to_string().contains("UnknownVariant"));
+    list["currency"] = json!("ERU");
+    assert_eq!(world.put(&urn, list).unwrap_err().class, Invalid);
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::core::object::{ChannelDetail, Detail, EventType, Object};
 use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::secret::check_stored;
-use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, check_count, without};
+use crate::core::spec::{Admission, Admitted, Spec, SpecRules, StatusFields, check_count, without};
 use crate::core::state::State;
 use crate::core::state::permissions::VerbSet;
 use crate::core::tx::Tx;
@@ -145,7 +145,7 @@ impl SpecRules for NotificationChannelSpec {
         }
         let why = message!(
             "channel.unconfirmed",
-            "The address gets no notifications until you enter the code that was sent to it."
+            "The address gets no notifications until you confirm it with the code from its first message."
         );
         (!detail.confirmed).then(|| Explanation::shared("AwaitingConfirmation", why))
     }
@@ -155,6 +155,12 @@ impl Plan<ConfirmAddress, NotificationChannelSpec> for Planner<'_> {
     fn plan(&mut self, urn: &Urn, request: &ConfirmAddress) -> Result<(), Refusal> {
         self.authorise(urn, VerbSet::PUT, "change")?;
         let channel = self.existing(urn)?;
+        if matches!(&channel.spec, Spec::NotificationChannel(spec) if spec.email.is_none()) {
+            return Err(Refusal::conflict(message!(
+                "channel.webhook-confirmed",
+                "a webhook needs no confirmation"
+            )));
+        }
         if matches!(&channel.detail, Detail::Channel(detail) if detail.confirmed) {
             return Ok(());
         }

@@ -105,7 +105,7 @@ impl Planner<'_> {
                 self.steps.iter().map(BatchStep::urn),
                 self.context.now,
             );
-            if self.origin.is_spending(&self.steps) {
+            if self.origin.is_spending() {
                 spending.check_budgets()?;
             }
             self.warnings.extend(spending.warnings());

@@ -131,6 +131,14 @@ fn tenant_above_its_budget_can_still_run_repair_and_delete() {
     world.converge();
     assert_eq!(cost(world.workflow(&web, "restore", json!({"backup": "monday", "inPlace": true}))), "");
     world.converge();
+    over_budget(world.plan(&instance("big"), "launch", json!({"backup": "monday", "sku": "big"})), "60.00");
+    let mut export = world.put_command(&in_workspace(Kind::Snapshot, "export"), json!({"instanceRef": web}));
+    over_budget(world.apply(Command::Create(Box::new(export.clone()))), "4.00");
+    export.annotations.insert(rempart_api::snapshot::EXPORT_OF.into(), "web".into());
+    world.apply(Command::Create(Box::new(export.clone()))).unwrap();
+    world.converge();
+    world.deleted(&export.urn);
+    world.converge();
     let restored = world.workflow(&instance("copy"), "restore", json!({"backup": "monday"})).unwrap();
     assert!(
         restored.warnings.iter().any(|warning| warning.contains("to 50.00 EUR, which is above")),
