@@ -46,6 +46,15 @@ fn check_budget(cluster: &Cluster, dir: &std::path::Path) {
     };
     let manifest = "metadata: {kind: public-ip, workspace: metered, name: second}\nspec: {version: IPv4}\n";
     std::fs::write(dir.join("ip.yaml"), manifest).expect("written");
+    let list = "metadata: {kind: price-list, name: later}\n\
+                spec: {validFrom: '2999-01-01', currency: EUR, prices: [{item: public-ip, variant: ipv5, monthly: '1'}]}\n";
+    std::fs::write(dir.join("list.yaml"), list).expect("written");
+    let mut apply = tenant_command(cluster, dir, "apply -f list.yaml");
+    let output = apply
+        .env("REMPART_TOKEN", cluster.layout.token("operator").expect("a token"))
+        .output()
+        .expect("it runs");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("no variant ipv5"), "{output:?}");
     for (line, succeeds, expected) in [
         ("budget set all --amount 9,50", false, "a whole number"),
         ("budget set all --amount 5 --currency usd", false, "prices are in: EUR"),

@@ -12,6 +12,7 @@ use crate::commands::backup_schedule;
 use crate::plumbing::failure::Result;
 use crate::plumbing::output;
 use crate::plumbing::preflight::NOTHING_CHANGED;
+use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 
 /// Writes one resource, and reports the result.
@@ -84,6 +85,10 @@ pub(super) fn report(
         session.screen.print(&line)?
     } else {
         session.screen.note(&line)
+    }
+    // A mistake in a price list costs money from this moment on.
+    if let Some(why) = after.filter(|_| urn.kind() == Kind::PriceList).and_then(output::status_message) {
+        session.screen.note(&format!("warning: {}", sanitise(&why)));
     }
     if before.zip(after).is_some_and(|(before, after)| is_read_already(before, after)) {
         session.screen.note(&format!(
