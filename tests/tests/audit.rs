@@ -181,3 +181,17 @@ async fn successor_of_a_tenant_sees_nothing_of_its_trail() {
     let report = fixture.rempart("sovereignty").expect("a report");
     assert!(report.contains("rempart audit verify"), "{report}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_keeps_the_checkpoints_before_its_backup_and_explains_later_ones() {
+    let mut fixture = Fixture::start(tempfile::tempdir().expect("a directory"), 1, &[]).await;
+    fixture.write_and_sign("kept").await;
+    fixture.alice.put(&workspace("unsigned"), &json!({})).await.expect("a workspace");
+    let keys = crate::restore::Operator::with_backup(&fixture.cluster.layout, 1);
+    fixture.write_and_sign("lost").await;
+    (fixture.operator, fixture.alice) = keys.replace_controllers(&mut fixture.cluster).await;
+    fixture.write_and_sign("new").await;
+    assert!(fixture.rempart("audit verify kept new").expect("intact").contains("matches"));
+    let error = fixture.rempart("audit verify kept lost new").unwrap_err();
+    assert!(error.contains("was restored since") && !error.contains("was changed"), "{error}");
+}
