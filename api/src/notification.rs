@@ -125,12 +125,12 @@ pub struct AffectedResource {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum DeliveryState {
-    /// It waits for its first or next attempt.
+    /// The notification is queued for its first attempt or a retry.
     #[default]
     Pending,
-    /// The mail server or the webhook has accepted it.
+    /// The mail server or the webhook has accepted the notification.
     Delivered,
-    /// It will not be sent again.
+    /// The delivery has failed permanently, and is not retried.
     Failed,
 }
 

@@ -35,7 +35,7 @@ pub struct Item {
     pub has_variants: bool,
     /// Its `ServiceCategory` in FOCUS.
     pub category: &'static str,
-    /// Its `ServiceSubcategory` there.
+    /// The `ServiceSubcategory` in FOCUS.
     pub subcategory: &'static str,
 }
 

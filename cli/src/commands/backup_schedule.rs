@@ -9,7 +9,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::args::Consent;
-use crate::commands::change::{merge_fields, modify_if_different};
+use crate::commands::change::{merge_fields, update_fields};
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output;
@@ -178,14 +178,7 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
     }
     let (verb, view) = match existing {
         None => ("Created", session.create(&schedule, &body).await?),
-        Some(_) => {
-            let change = |body: &mut Value| {
-                let before = body["spec"].clone();
-                merge_fields(&mut body["spec"], &fields);
-                Ok(if body["spec"] == before { "Nothing to change in" } else { "Updated" })
-            };
-            modify_if_different(session, &schedule, change).await?
-        }
+        Some(_) => update_fields(session, &schedule, &fields).await?,
     };
     session.screen.note(&format!("{verb} {}.", full_name(&schedule)));
     output::one(session.screen, Kind::BackupSchedule, &view)

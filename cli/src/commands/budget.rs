@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rempart_api::Kind;
 use serde_json::{Value, json};
 
-use crate::commands::change::{merge_fields, modify_if_different};
+use crate::commands::change::{merge_fields, update_fields};
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output;
@@ -90,12 +90,7 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
     let Command::Set(set) = command;
     let (urn, fields) = (session.urn(Kind::Budget, &set.name)?, set.fields());
     let (verb, view) = if session.find(&urn).await?.is_some() {
-        let change = |body: &mut Value| {
-            let before = body["spec"].clone();
-            merge_fields(&mut body["spec"], &fields);
-            Ok(if body["spec"] == before { "Nothing to change in" } else { "Updated" })
-        };
-        modify_if_different(session, &urn, change).await?
+        update_fields(session, &urn, &fields).await?
     } else if set.amount.is_none() {
         return Err(Failure::new(Exit::NotFound, format!("{} does not exist", full_name(&urn)))
             .next("To create it, pass --amount"));

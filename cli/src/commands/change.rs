@@ -158,6 +158,20 @@ pub(crate) fn merge_fields(spec: &mut Value, fields: &[(&str, Value)]) {
     }
 }
 
+/// Sets fields of an existing resource's spec, as [`merge_fields`] does. Returns the verb for the result line, and the resource.
+pub(crate) async fn update_fields(
+    session: &Session<'_>,
+    urn: &Urn,
+    fields: &[(&str, Value)],
+) -> Result<(&'static str, ResourceView)> {
+    let change = |body: &mut Value| {
+        let before = body["spec"].clone();
+        merge_fields(&mut body["spec"], fields);
+        Ok(if body["spec"] == before { "Nothing to change in" } else { "Updated" })
+    };
+    modify_if_different(session, urn, change).await
+}
+
 /// Like [`modify`], but writes nothing if `change` leaves the resource as it is. Also returns the result of `change`.
 pub(crate) async fn modify_if_different<T>(
     session: &Session<'_>,

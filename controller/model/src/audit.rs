@@ -52,13 +52,6 @@ impl Tx {
     }
 }
 
-impl State {
-    /// Returns whether a recent request has reached the log, and therefore has its own audit row.
-    pub fn has_answered(&self, request_id: uuid::Uuid) -> bool {
-        self.answers.contains_key(&request_id)
-    }
-}
-
 /// Returns the effects of the PUT that turned `before` into `after`. `state` is the state after it.
 pub fn audit_changes(state: &State, before: Option<&Object>, after: &Object) -> Vec<AuditChange> {
     // Controllers of both releases must write the same rows during an upgrade.

@@ -13,7 +13,7 @@ use rempart_model::{Object, State, canonical_tenant, message};
 use super::middleware::{HttpRequest, HttpResult, RequestContext, path_parameters};
 use super::operate::parameters;
 use super::problem::ApiError;
-use super::{caller, query};
+use super::{query, state_for};
 use crate::audit_trail::ActivityCursor;
 use crate::service::ServiceError;
 
@@ -28,11 +28,9 @@ async fn authorise(
     request: &mut HttpRequest,
 ) -> Result<(Arc<State>, Option<Arc<Object>>), ApiError> {
     let path: HashMap<String, String> = path_parameters(request).await?;
-    let (service, caller) = (&context.settings.service, caller(context, request.headers()).await?);
-    let Some(name) = path.get("tenant").map(|tenant| canonical_tenant(tenant)) else {
-        return Ok((service.sync_as_operator(&caller).await?, None));
-    };
-    let state = service.sync_as_administrator(&caller, name).await?;
+    let name = path.get("tenant").map(|tenant| canonical_tenant(tenant));
+    let state = state_for(context, request.headers(), name).await?;
+    let Some(name) = name else { return Ok((state, None)) };
     let tenant = state.get(&Urn::global(Kind::Tenant, name)).ok_or(ServiceError::Forbidden)?.clone();
     Ok((state, Some(tenant)))
 }

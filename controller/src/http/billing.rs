@@ -13,7 +13,7 @@ use super::cluster::change;
 use super::middleware::{HttpRequest, HttpResult, RequestContext, path_parameters};
 use super::operate::parameters;
 use super::problem::ApiError;
-use super::{caller, operator, read};
+use super::{caller, operator, read, state_for};
 use crate::service::ClusterCall;
 use crate::statements::{self, StatementScope};
 
@@ -75,12 +75,8 @@ pub(super) async fn close_month(context: RequestContext, mut request: HttpReques
 /// Authorises the caller for the statement that the path names.
 async fn scope(context: &RequestContext, request: &mut HttpRequest) -> Result<StatementScope, ApiError> {
     let path: HashMap<String, String> = path_parameters(request).await?;
-    let (service, caller) = (&context.settings.service, caller(context, request.headers()).await?);
     let tenant = path.get("tenant").map(|tenant| canonical_tenant(tenant).to_owned());
-    let state = match &tenant {
-        Some(tenant) => service.sync_as_administrator(&caller, tenant).await?,
-        None => service.sync_as_operator(&caller).await?,
-    };
+    let state = state_for(context, request.headers(), tenant.as_deref()).await?;
     state
         .check_version(rempart_model::ClusterVersion::WITH_METERING)
         .map_err(crate::service::ServiceError::from)?;

@@ -75,8 +75,8 @@ where
     let peer = request.extensions().get().map(|rempart_daemon::http::PeerAddress(address)| *address);
     let (id, subject) = (Uuid::now_v7(), Arc::default());
     let context = RequestContext { settings: settings.clone(), id, interface, reads, peer, subject };
-    let (method, path) = (request.method().clone(), request.uri().path().to_owned());
-    let (uri, has_token) = (request.uri().clone(), request.headers().contains_key(header::AUTHORIZATION));
+    let (method, uri) = (request.method().clone(), request.uri().clone());
+    let (path, has_token) = (uri.path(), request.headers().contains_key(header::AUTHORIZATION));
     let for_assistant = is_for_assistant(&request);
     let measure = RequestTimer::begin(&method, form);
     let span = tracing::info_span!(
@@ -87,21 +87,14 @@ where
         Err(failure) => span.in_scope(|| {
             failure.log();
             let class = failure.refusal_class();
-            let response = failure.into_response(&path, statuses);
+            let response = failure.into_response(path, statuses);
             if let Some(class) = class {
                 let subject = context.subject.get().map_or("", |subject| subject);
                 let status = response.status().as_u16();
                 let request_id = context.id;
                 let why = response.extensions().get::<FailureReason>().map_or("", |FailureReason(why)| why);
-                let refused = RefusedRequest {
-                    class,
-                    status,
-                    request_id,
-                    subject,
-                    method: method.as_str(),
-                    path: &path,
-                    why,
-                };
+                let refused =
+                    RefusedRequest { class, status, request_id, subject, method: method.as_str(), path, why };
                 settings.refusals.record(&refused);
                 if let Some(call) = refused.for_trail(uri.query().unwrap_or_default(), has_token) {
                     settings.refusal_recorder.record(call);
@@ -115,7 +108,7 @@ where
         // An unauthenticated assistant call is a refusal, which has its own journal.
         if let Some(subject) = context.subject.get().filter(|_| for_assistant) {
             let status = response.status().as_u16();
-            let (method, path) = (method.as_str(), &*path);
+            let method = method.as_str();
             settings.assistant_calls.record(&AssistantCall {
                 request_id: context.id,
                 subject,

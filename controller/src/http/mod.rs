@@ -307,6 +307,19 @@ async fn operator(context: &RequestContext, headers: &HeaderMap) -> Result<Calle
     if caller.operates { Ok(caller) } else { Err(ServiceError::Forbidden.into()) }
 }
 
+/// Returns the current state to an administrator of `tenant`, or without one to an operator.
+async fn state_for(
+    context: &RequestContext,
+    headers: &HeaderMap,
+    tenant: Option<&str>,
+) -> Result<Arc<rempart_model::State>, ApiError> {
+    let (service, caller) = (&context.settings.service, caller(context, headers).await?);
+    Ok(match tenant {
+        Some(tenant) => service.sync_as_administrator(&caller, tenant).await?,
+        None => service.sync_as_operator(&caller).await?,
+    })
+}
+
 /// Refuses non-operators on the operator listener.
 fn check_served(context: &RequestContext, caller: &Caller) -> Result<(), ApiError> {
     match context.interface {

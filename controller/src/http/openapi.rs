@@ -21,6 +21,7 @@ use serde_json::{Map, Value, json};
 
 use super::static_routes::{self, Access};
 use super::{body, console};
+use parameters::{list_parameters, path_parameter, query_parameter};
 
 mod actions;
 mod assistant;
@@ -34,6 +35,7 @@ mod message_ids;
 mod metrics;
 mod operate;
 mod orphans;
+mod parameters;
 mod session;
 mod upload;
 mod users;
@@ -125,11 +127,6 @@ fn segments(scope: Scope) -> &'static [(&'static str, &'static str)] {
         Scope::Workspace => 2,
         Scope::Network => 3,
     }]
-}
-
-fn path_parameter(name: &str, max: u32) -> Value {
-    let schema = json!({ "type": "string", "minLength": 1, "maxLength": max, "pattern": NAME });
-    json!({ "name": name, "in": "path", "required": true, "schema": schema })
 }
 
 fn add_kind(paths: &mut Map<String, Value>, row: &KindInfo, schemas: &mut SchemaGenerator) {
@@ -430,24 +427,6 @@ fn public(summary: &str, content: &str) -> Value {
         "200": { "description": "Success", "content": content },
         "default": { "description": "Currently unavailable" },
     } } })
-}
-
-fn list_parameters() -> Vec<Value> {
-    let query = |name: &str, schema: Value, description: &str| json!({ "name": name, "in": "query", "schema": schema, "description": description });
-    vec![
-        query("labels", json!({ "type": "string" }), "Label selector; see /manual/reference/lists.html"),
-        query(
-            "limit",
-            json!({ "type": "integer", "minimum": 1, "maximum": 10_000 }),
-            "Maximum number of items",
-        ),
-        query(
-            "name",
-            json!({ "type": "string", "maxLength": 128 }),
-            "Only items whose name contains this text",
-        ),
-        query("skipToken", json!({ "type": "string" }), "Pagination token from the previous page"),
-    ]
 }
 
 fn version() -> Value {

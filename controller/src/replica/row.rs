@@ -149,7 +149,8 @@ fn rows_about_the_trail(
                     call.status
                 ),
             };
-            calls.iter().filter(|call| !state.has_answered(call.request_id)).zip(0..).map(row).collect()
+            // A request that has reached the log already has its own row.
+            calls.iter().filter(|call| state.answer_to(call.request_id).is_none()).zip(0..).map(row).collect()
         }
         AuditCommand::Checkpoint(checkpoint, tree) => vec![AuditRow {
             log_index,

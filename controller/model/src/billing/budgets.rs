@@ -1,10 +1,9 @@
 //! Rules for budgets. `spending` enforces them.
 
-use rempart_api::billing::{Amount, BudgetSpec, DEFAULT_WARNING_PERCENT};
+use rempart_api::billing::{Amount, BudgetSpec, DEFAULT_WARNING_PERCENT, is_currency};
 use rempart_api::{Kind, Urn, check_short_name};
 
 use super::monthly_rate::{MonthlyRate, Pricing};
-use super::price_lists::check_currency;
 use crate::core::explanation::Explanation;
 use crate::core::object::{EventType, Object};
 use crate::core::refusal::{Faults as _, FieldError, Refusal};
@@ -86,7 +85,13 @@ impl SpecRules for BudgetSpec {
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/amount", self.amount.into(), 0, 1_000_000_000);
-        check_currency(faults, &self.currency);
+        // Unlike a price list, a SKU's annotation can have any code.
+        if !is_currency(&self.currency) {
+            faults.add(
+                "/spec/currency",
+                message!("price.currency", "must be a code of three capital letters, such as EUR"),
+            );
+        }
         if let Some(Err(error)) = self.for_workspace.as_deref().map(check_short_name) {
             faults.add("/spec/forWorkspace", error.to_string());
         }

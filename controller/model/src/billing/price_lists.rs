@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rempart_api::billing::{GPU, ITEMS, Item, ListedPrice, PriceListSpec, is_currency};
+use rempart_api::billing::{GPU, ITEMS, Item, ListedPrice, PriceListSpec};
 use rempart_api::{Kind, Urn};
 
 use super::tariff::canonical_variant;
@@ -87,15 +87,6 @@ impl SpecRules for PriceListSpec {
 
     fn meters(&self, _state: &State, _object: &Object) -> Option<Meters> {
         Some(Meters { prices: Some(Arc::new(self.clone())), ..Meters::default() })
-    }
-}
-
-pub(super) fn check_currency(faults: &mut Vec<FieldError>, currency: &str) {
-    if !is_currency(currency) {
-        faults.add(
-            "/spec/currency",
-            message!("price.currency", "must be a code of three capital letters, such as EUR"),
-        );
     }
 }
 

@@ -6,7 +6,7 @@ use rempart_api::audit::tree::{self, LeafPage, TreeStatus};
 use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
 
-use super::{path_parameter, responses};
+use super::{path_parameter, query_parameter, responses};
 
 pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
     // Register the schemas, which are referenced by name.
@@ -15,13 +15,12 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
         schemas.subschema_for::<LeafPage>(),
         schemas.subschema_for::<ActivityLogList>(),
     );
-    let query = |name: &str, schema: Value, description: &str| json!({ "name": name, "in": "query", "schema": schema, "description": description });
     let get = |name: &str, tag: &str, summary: &str, schema: &str, parameters: Value| {
         let answers = responses(&[("200", "The current state", Some(schema.to_owned()))]);
         json!({ "operationId": name, "tags": [tag], "summary": summary, "parameters": parameters, "responses": answers })
     };
     let index = json!({ "type": "integer", "minimum": 0, "maximum": (1_u64 << 53) - 1 });
-    let from = json!([query("from", index, "The log index before which entries are left out")]);
+    let from = json!([query_parameter("from", index, "The log index before which entries are left out")]);
     for (path, tenant_path, verb, noun, schema, summary) in [
         (
             tree::TREE,
@@ -56,12 +55,12 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
     paths.insert(tree::CHECKPOINTS.to_owned(), json!({ "post": post }));
 
     let paging = json!([
-        query(
+        query_parameter(
             "limit",
             json!({ "type": "integer", "minimum": 1, "maximum": 10_000 }),
             "Maximum number of entries"
         ),
-        query(
+        query_parameter(
             "skipToken",
             json!({ "type": "string", "pattern": "^[0-9]{1,15}-[0-9]{1,9}$" }),
             "The token of the previous page"

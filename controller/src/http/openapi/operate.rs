@@ -9,13 +9,12 @@ use serde_json::{Map, Value, json};
 
 use super::super::audit_trail::{AUDIT, TENANT_AUDIT};
 use super::super::operate::{PLACEMENTS, STATUS};
-use super::{path_parameter, responses};
+use super::{path_parameter, query_parameter, responses};
 
 pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
     // Register the schemas, which are referenced by name.
     let _ = (schemas.subschema_for::<Installation>(), schemas.subschema_for::<Placements>());
     let _ = schemas.subschema_for::<AuditPage>();
-    let query = |name: &str, schema: Value, description: &str| json!({ "name": name, "in": "query", "schema": schema, "description": description });
     let get = |name: &str, tag: &str, summary: &str, schema: &str, parameters: Value| {
         let answers = responses(&[("200", "The current state", Some(schema.to_owned()))]);
         json!({ "get": { "operationId": name, "tags": [tag], "summary": summary, "parameters": parameters, "responses": answers } })
@@ -24,30 +23,38 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
     let status = get("getInstallation", cluster::PROVIDER, summary, "Installation", json!([]));
     paths.insert(STATUS.to_owned(), status);
     let asked = json!([
-        query("host", json!({ "type": "string", "maxLength": 64 }), "Only resources on this host"),
-        query("uid", json!({ "type": "string", "format": "uuid" }), "Only the resource with this uid"),
-        query("waiting", json!({ "type": "boolean" }), "Only instances that are waiting for a host"),
+        query_parameter("host", json!({ "type": "string", "maxLength": 64 }), "Only resources on this host"),
+        query_parameter(
+            "uid",
+            json!({ "type": "string", "format": "uuid" }),
+            "Only the resource with this uid"
+        ),
+        query_parameter(
+            "waiting",
+            json!({ "type": "boolean" }),
+            "Only instances that are waiting for a host"
+        ),
     ]);
     let summary = "List the instances and volumes of all tenants, with their placement (operators)";
     paths.insert(PLACEMENTS.to_owned(), get("listPlacements", "rempart.fleet", summary, "Placements", asked));
     let asked = json!([
-        query(
+        query_parameter(
             "before",
             json!({ "type": "integer", "minimum": 0, "maximum": (1_u64 << 53) - 1 }),
             "The `before` value of the previous page"
         ),
-        query(
+        query_parameter(
             "since",
             json!({ "type": "string", "format": "date-time" }),
             "Only entries at or after this time"
         ),
-        query("actor", json!({ "type": "string" }), "Only requests made by this subject"),
-        query(
+        query_parameter("actor", json!({ "type": "string" }), "Only requests made by this subject"),
+        query_parameter(
             "subject",
             json!({ "type": "string" }),
             "Only entries about objects whose name contains this text"
         ),
-        query(
+        query_parameter(
             "limit",
             json!({ "type": "integer", "minimum": 1, "maximum": 1000 }),
             "Maximum number of entries; exceeded to include all entries of the last batch"
