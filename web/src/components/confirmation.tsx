@@ -32,6 +32,9 @@ let show: (text: string) => void = () => {};
 /** Tells the user that the server has accepted `request`. */
 export const confirmRequest = (request: Request) => show(describe(request));
 
+/** Confirms an action whose request names no resource. */
+export const showConfirmation = (text: string) => show(text);
+
 /** The place of the confirmations. It always exists, because screen readers announce only changes to an existing status. */
 export function Confirmation() {
   // An object, so that the same text again restarts the timer.

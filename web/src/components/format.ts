@@ -47,6 +47,9 @@ export function mebibytes(value: number): string {
   return `${amount.toLocaleString(locale, { maximumFractionDigits: 1 })} ${unit}`;
 }
 
+/** Formats a size in bytes. It rounds small ones up, so that only an empty one appears as zero. */
+export const byteSize = (bytes: number) => (bytes < 2 ** 20 ? `${number(Math.ceil(bytes / 1024))} ${t.units.KiB}` : mebibytes(bytes / 2 ** 20));
+
 /** Formats a nominal size in GB, without converting the unit. */
 export const plainSize = (gigabytes: number) => `${number(gigabytes)} ${t.units.GB}`;
 

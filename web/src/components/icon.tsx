@@ -10,6 +10,7 @@ const PATHS = {
   volume: "M3 4c0-2.5 10-2.5 10 0v8c0 2.5-10 2.5-10 0zM3 4c0 2.5 10 2.5 10 0M3 8c0 2.5 10 2.5 10 0",
   snapshot: "M2 5h3l1-2h4l1 2h3v8H2zM8 6.8a2 2 0 1 0 0 4 2 2 0 0 0 0-4",
   backup: "M2 3h12v3H2zM3 6v7.5h10V6M6.5 9h3",
+  bucket: "M2.5 4c0-2.5 11-2.5 11 0L12 12.5c-.4 2-7.6 2-8 0zM2.5 4c0 2.5 11 2.5 11 0",
   network: "M6 2h4v3.5H6zM1.5 10.5h4V14h-4zM10.5 10.5h4V14h-4zM8 5.5V8M3.5 10.5V8h9v2.5",
   balancer: "M1.5 8H14M5 8l4-4.5h5M5 8l4 4.5h5",
   exit: "M7 2H2v12h5M6 8h8M11 5l3 3-3 3",

@@ -29,7 +29,11 @@ export function toYaml(view: Resource): string {
 export const blankYaml = (name: string) => `metadata:\n  name: ${name}\nspec:\n  `;
 
 /** Serialises a resource with all its fields. */
-export const fullYaml = (view: Resource) => serialise(view);
+export function fullYaml(view: Resource): string {
+  // The secret key of an S3 account appears only in its client settings, which the user has to ask for.
+  const { secretKey, ...status }: Record<string, unknown> = { ...view.status };
+  return serialise(secretKey ? { ...view, status } : view);
+}
 
 /** An error at a specific line. */
 export class LineError extends Error {

@@ -15,6 +15,24 @@ const ENTRIES: { [K in Kind]: KindEntry<K> } = {
     fr: ["planification de sauvegarde", "Planifications de sauvegarde", "f"],
   },
   "backup-bucket": { en: ["backup bucket", "Backup buckets"], fr: ["bucket de sauvegarde", "Buckets de sauvegarde", "m"] },
+  "object-storage-account": {
+    en: ["S3 account", "S3 accounts"],
+    fr: ["compte S3", "Comptes S3", "m"],
+    icon: "bucket",
+    verbs: {
+      en: {
+        "rotate-access-key": ["rotated the key of", "rotate the key of"],
+        "revoke-access-key": ["revoked an access key of", "revoke an access key of"],
+        purge: ["purged", "purge"],
+      },
+      fr: {
+        "rotate-access-key": ["renouvelé la clé de", "renouveler la clé de"],
+        "revoke-access-key": ["révoqué une clé d’accès de", "révoquer une clé d’accès de"],
+        purge: ["purgé", "purger"],
+      },
+    },
+    text: () => import("./s3-accounts"),
+  },
   network: { en: ["network", "Networks"], fr: ["réseau", "Réseaux", "m"], icon: "network" },
   nic: { en: ["network interface", "Network interfaces"], fr: ["interface réseau", "Interfaces réseau", "f"] },
   "public-ip": { en: ["public IP", "Public IPs"], fr: ["IP publique", "IP publiques", "f"], icon: "globe" },
@@ -73,6 +91,12 @@ const ENTRIES: { [K in Kind]: KindEntry<K> } = {
     icon: "model",
   },
   "backup-target": { en: ["backup target", "Backup targets"], fr: ["cible de sauvegarde", "Cibles de sauvegarde", "f"], icon: "backup" },
+  "object-gateway": {
+    en: ["object gateway", "Object gateway"],
+    fr: ["passerelle objet", "Passerelle objet", "f"],
+    icon: "bucket",
+    text: () => import("./object-gateways"),
+  },
   user: { en: ["user", "Users"], fr: ["utilisateur", "Utilisateurs", "m"], icon: "key" },
   "token-revocation": { en: ["token revocation", "Token revocations"], fr: ["révocation de jeton", "Révocations de jetons", "f"] },
   "instance-sku": { en: ["instance size", "Instance sizes"], fr: ["taille d’instance", "Tailles d’instance", "f"] },

@@ -18,6 +18,8 @@ interface Overrides {
   cells?: () => Promise<Cells>;
   /** The content below the facts of the derived detail page. `view` is a resource of the kind. */
   panels?: () => Promise<ComponentType<{ view: any; scope: Scope }>>;
+  /** The page of the manual to which the derived list links while it is empty. */
+  manual?: string;
 }
 
 /** Returns a function that creates the loader of one of a chunk's exports. */
@@ -29,6 +31,7 @@ export const tenant = exportsOf(() => import("./tenant"));
 export const region = exportsOf(() => import("./region/pages"));
 const endpoints = exportsOf(() => import("./endpoints/pages"));
 const balancers = exportsOf(() => import("./balancers/pages"));
+const objectStorage = exportsOf(() => import("./object-storage/pages"));
 
 const TABLE = {
   // The list of instances is in the main bundle, so `routes.ts` has its route.
@@ -38,6 +41,12 @@ const TABLE = {
   "block-storage": { list: tenant("Volumes"), detail: null },
   snapshot: { list: tenant("Snapshots"), detail: null },
   backup: { list: tenant("Backups"), detail: null },
+  "object-storage-account": {
+    create: objectStorage("CreateAccount"),
+    cells: objectStorage("ACCOUNT_CELLS"),
+    detail: objectStorage("AccountDetail"),
+    manual: "using/object-storage",
+  },
   network: { list: tenant("Networks"), detail: tenant("NetworkDetail") },
   "security-group": { path: "groups", list: tenant("Groups"), detail: null },
   "public-ip": { path: "addresses", list: tenant("Addresses"), detail: null },
@@ -52,6 +61,7 @@ const TABLE = {
   migration: { list: region("Migrations"), detail: null },
   "address-pool": { path: "pools", list: region("Pools"), detail: null },
   "backup-target": { path: "backups", list: region("BackupTargets"), detail: null },
+  "object-gateway": { cells: region("GATEWAY_CELLS"), panels: region("GatewayPanels"), manual: "operating/object-storage" },
   tenant: { list: region("Tenants"), detail: region("TenantDetail") },
   user: { list: region("Users"), detail: null },
 } satisfies typeof OVERRIDES;

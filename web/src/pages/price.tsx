@@ -77,6 +77,8 @@ export function sizePrice(prices: Prices, sku: Sku | undefined): Price | undefin
 
 export const publicIpPrice = (prices: Prices, version = "IPv4") => listedPrice(prices, "public-ip", version);
 
+export const objectStoragePrice = (prices: Prices) => listedPrice(prices, "object-storage", "");
+
 /** Adds two prices. Returns `undefined` if one is missing or the currencies differ, so that a partial sum is never shown. */
 export const sum = (a: Price | undefined, b: Price | undefined): Price | undefined =>
   a && a.currency === b?.currency ? { ...a, amount: a.amount + b.amount } : undefined;

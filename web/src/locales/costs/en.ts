@@ -25,6 +25,7 @@ export const costs = {
     "load-balancer": "Load balancers",
     "nat-gateway": "NAT gateways",
     "model-endpoint": "Model endpoints",
+    "object-storage": "Object storage",
   },
   statementStates: { open: "Open", held: "Held", closed: "Closed" },
   countedUntil: (time: string) => `Usage is counted up to ${time}. The forecast assumes that the resources stay as they are.`,

@@ -27,6 +27,7 @@ export const costs: typeof en = {
     "load-balancer": "Répartiteurs de charge",
     "nat-gateway": "Passerelles NAT",
     "model-endpoint": "Endpoints d’inférence",
+    "object-storage": "Stockage objet",
   },
   statementStates: { open: "En cours", held: "En attente", closed: "Clôturé" },
   countedUntil: (time) => `La consommation est comptée jusqu’au ${time}. La prévision suppose que les ressources restent inchangées.`,

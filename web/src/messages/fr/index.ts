@@ -12,6 +12,7 @@ import gateway from "./gateway.json";
 import migrations from "./migrations.json";
 import networks from "./networks.json";
 import notifications from "./notifications.json";
+import objectStorage from "./object-storage.json";
 import permissions from "./permissions.json";
 import progress from "./progress.json";
 import providerNetworks from "./provider-networks.json";
@@ -40,6 +41,7 @@ export const messages = {
   ...region,
   ...signIn,
   ...storage,
+  ...objectStorage,
   ...migrations,
   ...failover,
   ...endpoints,

@@ -15,13 +15,19 @@ import { CreateFromYaml } from "../resources";
 import { declaredColumns } from "./columns";
 
 export async function loadDeclaredPages(kind: MenuKind): Promise<{ list: Page; detail: Page }> {
-  const { create, cells: loadCells, panels } = OVERRIDES[kind] ?? {};
+  const { create, cells: loadCells, panels, manual } = OVERRIDES[kind] ?? {};
   const [text, Create, cells, Panels] = await Promise.all([kindEntry(kind)?.text?.(), create?.(), loadCells?.(), panels?.()]);
   const list: Page = ({ params: { tenant = "", workspace } }) => {
     const scope = { tenant, workspace };
     const { headings, intro, empty = t.noResourcesYet } = text?.[language] ?? {};
+    const withGuide = manual && (
+      <>
+        <p>{empty}</p>
+        <a href={`/manual/${manual}.html`}>{t.documentation}</a>
+      </>
+    );
     return (
-      <ListFrame kind={kind} scope={scope} intro={intro} columns={declaredColumns(kind, headings, cells)} empty={empty}>
+      <ListFrame kind={kind} scope={scope} intro={intro} columns={declaredColumns(kind, headings, cells)} empty={withGuide || empty}>
         {Create ? <Create scope={scope} /> : <CreateFromYaml inside={collectionOfKind(kind, scope)} kind={kindTitle(kind)} />}
       </ListFrame>
     );

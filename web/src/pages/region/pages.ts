@@ -8,6 +8,7 @@ export { Controllers } from "./controllers";
 export { HostDetail } from "./host";
 export { Hosts } from "./hosts";
 export { Migrations } from "./migrations";
+export { GATEWAY_CELLS, GatewayPanels } from "./object-gateway";
 export { Pools } from "./pools";
 export { ProviderNetworkPanels } from "./provider-network";
 export { Status } from "./status";
