@@ -123,7 +123,11 @@ fn is_outside_eu(country: &str) -> bool {
 pub(crate) fn charges<'a>(groups: &'a [Group], question: &'a ReportRequest) -> Vec<Charge<'a>> {
     let mut matcher = Matcher::new(&question.facts, question.read_options.is_v1());
     let charges = groups.iter().map(|group| charge(group, question, &mut matcher)).collect();
-    if question.read_options.since_v3() { portability::refine(charges, &matcher) } else { charges }
+    if question.read_options.since_v3() {
+        portability::refine(charges, &matcher, question.read_options.method)
+    } else {
+        charges
+    }
 }
 
 /// Fields that can name a row's provider, by precedence. The invoice issuer comes last, because its location is irrelevant.
@@ -154,7 +158,7 @@ fn charge<'a>(group: &'a Group, question: &'a ReportRequest, matcher: &mut Match
     let service = provider.and_then(|provider| matcher.service(provider, &description, is_list));
     let missing = match service {
         Some(service) if service.class != Class::RunsHere => None,
-        Some(_) if is_list => MissingFeature::find(name, &description),
+        Some(_) if is_list => MissingFeature::find(name, &description, question.read_options.method),
         Some(_) => MissingFeature::of_code(detail),
         None => None,
     };

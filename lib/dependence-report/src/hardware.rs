@@ -1,11 +1,12 @@
 //! Charges for compute and networking that need something this version of Rempart does not offer.
 //!
-//! Rempart runs x86-64 guests, and its networks have no VPNs or private endpoints. The released methods count NAT gateways and load
-//! balancers with those, although Rempart has both. Its GPU passthrough does not count until it has run with a real card. Bills name
-//! these features only in free text, so the text is reduced to one byte before it enters the key of a group.
+//! Rempart runs x86-64 guests, and its networks have no VPNs or private endpoints. The methods before the fourth count NAT gateways and
+//! load balancers with those. Its GPU passthrough does not count until it has run with a real card. Bills name these features only in
+//! free text, so the text is reduced to one byte before it enters the key of a group.
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use crate::Method;
 use crate::facts::Text;
 use crate::ledger::text;
 use crate::read::columns::{is_among, letters, words};
@@ -25,15 +26,18 @@ pub(crate) enum MissingFeature {
     Accelerator,
     Arm,
     BareMetal,
+    /// Any managed network service; only before the fourth method.
     NetworkService,
+    PrivateConnection,
 }
 
 impl MissingFeature {
-    const CODES: [(MissingFeature, &str); 4] = [
+    const CODES: [(MissingFeature, &str); 5] = [
         (MissingFeature::Accelerator, "g"),
         (MissingFeature::Arm, "a"),
         (MissingFeature::BareMetal, "m"),
         (MissingFeature::NetworkService, "n"),
+        (MissingFeature::PrivateConnection, "v"),
     ];
 
     pub(crate) fn of_code(code: &str) -> Option<MissingFeature> {
@@ -51,12 +55,16 @@ impl MissingFeature {
                 "needs NAT gateways, load balancers, VPNs or private endpoints",
                 "exige des passerelles NAT, des répartiteurs de charge, des VPN ou des points d'accès privés",
             ),
+            MissingFeature::PrivateConnection => (
+                "needs VPNs, transit gateways or private endpoints",
+                "exige des VPN, des passerelles de transit ou des points d'accès privés",
+            ),
         };
         Text { en: en.to_owned(), fr: fr.to_owned() }
     }
 
     /// Finds the feature that the description of a charge for `service` implies.
-    pub(crate) fn find(service: &str, description: &str) -> Option<MissingFeature> {
+    pub(crate) fn find(service: &str, description: &str, method: Method) -> Option<MissingFeature> {
         let (service, joined, words) = (letters(service), letters(description), words(description));
         let has = |list: &str| words.iter().any(|word| is_among(word, list));
         let (azure, google, oracle) =
@@ -85,16 +93,15 @@ impl MissingFeature {
         {
             Some(MissingFeature::BareMetal)
         } else {
-            let services = [
-                "natgateway",
-                "loadbalanc",
-                "transitgateway",
-                "vpcendpoint",
-                "privatelink",
-                "privateendpoint",
-            ];
-            (has("nat vpn clientvpn") || services.iter().any(|name| joined.contains(name)))
-                .then_some(MissingFeature::NetworkService)
+            let names = |list: &str| list.split(' ').any(|name| joined.contains(name));
+            let is_private =
+                has("vpn clientvpn") || names("transitgateway vpcendpoint privatelink privateendpoint");
+            if method.since_v4() {
+                is_private.then_some(MissingFeature::PrivateConnection)
+            } else {
+                (is_private || has("nat") || names("natgateway loadbalanc"))
+                    .then_some(MissingFeature::NetworkService)
+            }
         }
     }
 }
@@ -191,26 +198,26 @@ fn is_infrastructure(service: &str) -> bool {
 
 /// Classifies the rows of a bill. Results are cached by hash, so that rows cost no allocation.
 pub(crate) struct Classifier {
-    since_v3: bool,
+    method: Method,
     /// A direct-mapped cache of hashes and codes. A service's code is empty unless it is infrastructure.
     slots: Vec<(u64, &'static str)>,
 }
 
 impl Classifier {
-    pub(crate) fn new(since_v3: bool) -> Classifier {
-        Classifier { since_v3, slots: Vec::new() }
+    pub(crate) fn new(method: Method) -> Classifier {
+        Classifier { method, slots: Vec::new() }
     }
 
     /// Returns the code of the missing feature, [`UNSTATED`], [`PLAIN`], [`SOFTWARE`], or nothing.
     pub(crate) fn code(&mut self, service: &[u8], description: &[u8], sku: &[u8]) -> &'static [u8] {
-        let (of_service, since_v3) = (xxh3_64(service), self.since_v3);
+        let (of_service, method, since_v3) = (xxh3_64(service), self.method, self.method.since_v3());
         let code = self.cached(of_service, || if is_infrastructure(&text(service)) { UNSTATED } else { "" });
         if code.is_empty() || (description.is_empty() && sku.is_empty()) {
             return code;
         }
         self.cached(xxh3_64_with_seed(sku, xxh3_64_with_seed(description, of_service)), || {
             let description = format!("{} {}", text(description), text(sku));
-            match MissingFeature::find(&text(service), &description)
+            match MissingFeature::find(&text(service), &description, method)
                 .or_else(|| of_usage_type(&description).filter(|_| since_v3))
             {
                 Some(missing) => MissingFeature::CODES[missing as usize].1,
@@ -235,7 +242,8 @@ impl Classifier {
 
 #[cfg(test)]
 mod tests {
-    use super::MissingFeature::{self, Accelerator, Arm, BareMetal, NetworkService};
+    use super::MissingFeature::{self, Accelerator, Arm, BareMetal, NetworkService, PrivateConnection};
+    use crate::Method;
 
     #[test]
     fn instance_types_reveal_missing_features() {
@@ -248,7 +256,11 @@ mod tests {
             ("EC2", "USE1-HostUsage:mac2", Some(BareMetal)),
             ("EC2", "mac-m4 Dedicated Host hour", Some(BareMetal)),
             ("Compute Engine", "c3-standard-192-metal", Some(BareMetal)),
-            ("EC2", "EU-NatGateway-Hours", Some(NetworkService)),
+            ("EC2", "EU-NatGateway-Hours", None),
+            ("EC2", "EU-LoadBalancerUsage", None),
+            ("Networking", "Networking Cloud Nat Gateway Uptime", None),
+            ("VPC", "EU-VPN-Usage-Hours:ipsec.1", Some(PrivateConnection)),
+            ("VPC", "EU-TransitGateway-Hours", Some(PrivateConnection)),
             ("EC2", "Linux m7i-flex.large, $0.10 per hour", None),
             ("EC2", "$0.08 per GB-month of General Purpose (gp3) storage", None),
             ("Virtual Machines", "Standard_NC24ads_A100_v4", Some(Accelerator)),
@@ -258,7 +270,8 @@ mod tests {
             ("Compute Engine", "N2 Instance Ram running in Paris", None),
             ("COMPUTE", "Standard - A1 - Memory", Some(Arm)),
         ] {
-            assert_eq!(MissingFeature::find(service, description), expected, "{description}");
+            assert_eq!(MissingFeature::find(service, description, Method::V4), expected, "{description}");
         }
+        assert_eq!(MissingFeature::find("EC2", "EU-NatGateway-Hours", Method::V3), Some(NetworkService));
     }
 }

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::Method;
 use crate::amount::Amount;
 use crate::breakdown::{is_committed, seller};
 use crate::charge::Charge;
@@ -57,11 +58,15 @@ impl PlanKind {
 type Usage<'a> = BTreeMap<(Class, Option<MissingFeature>), (Amount, Option<&'a Service>)>;
 
 /// Corrects the classes of the charges. Their sum does not change.
-pub(crate) fn refine<'a>(mut charges: Vec<Charge<'a>>, matcher: &Matcher<'a>) -> Vec<Charge<'a>> {
+pub(crate) fn refine<'a>(
+    mut charges: Vec<Charge<'a>>,
+    matcher: &Matcher<'a>,
+    method: Method,
+) -> Vec<Charge<'a>> {
     let key = |charge: &Charge<'a>, scope: Scope<'a>| (seller(charge), charge.currency.clone(), scope);
     let mut usage: BTreeMap<_, Usage<'a>> = BTreeMap::new();
     for charge in &mut charges {
-        restrict(charge, matcher);
+        restrict(charge, matcher, method);
         for scope in usage_scopes(charge) {
             let classes = usage.entry(key(charge, scope)).or_default();
             // In FOCUS, committed usage has an effective cost but no billed one.
@@ -83,7 +88,7 @@ pub(crate) fn refine<'a>(mut charges: Vec<Charge<'a>>, matcher: &Matcher<'a>) ->
 }
 
 /// Withdraws the class of a charge that its own rows do not support.
-fn restrict<'a>(charge: &mut Charge<'a>, matcher: &Matcher<'a>) {
+fn restrict<'a>(charge: &mut Charge<'a>, matcher: &Matcher<'a>, method: Method) {
     let name = charge.group.get(Field::Service);
     if charge.is_billed_usage() && [charge.group.get(Field::Charge), name].into_iter().any(localised::is_tax)
     {
@@ -102,7 +107,8 @@ fn restrict<'a>(charge: &mut Charge<'a>, matcher: &Matcher<'a>) {
         charge.lacks_types || charge.detail() == hardware::SOFTWARE
     } else {
         let description = format!("{name} {}", charge.detail());
-        charge.missing = service.names.first().and_then(|name| MissingFeature::find(name, &description));
+        charge.missing =
+            service.names.first().and_then(|name| MissingFeature::find(name, &description, method));
         matcher.is_mixed(service, &description)
     };
     if is_unknown {

@@ -55,14 +55,12 @@ const RULES: &[(&str, &str, &str)] = &[
     (
         "class",
         "The portability of a service, as assessed in the facts. Only spending on providers owned outside the European Union is \
-         classified. Arm and bare-metal instances and VPNs are not offered. Rempart has NAT gateways and load balancers, but those \
-         that are billed with compute or networking count as not offered, because the method does not tell them from VPNs. So do \
-         GPU instances: Rempart can pass your own cards through, but no real card has been tested. The fees of savings \
+         classified. S3, load balancers and NAT gateways count as offered. Arm and bare-metal instances, VPNs and private links \
+         do not. Nor do GPU instances: Rempart can pass your own cards through, but no real card has been tested. The fees of savings \
          plans and reservations, and discounts, take the classes of the usage that they apply to. Tax is shown apart.",
         "La portabilité d'un service, telle que les faits l'évaluent. Seules sont classées les dépenses auprès de fournisseurs \
-         détenus hors de l'Union européenne. Les instances Arm et physiques et les VPN ne sont pas proposés. Rempart propose des \
-         passerelles NAT et des répartiteurs de charge, mais ceux qui sont facturés avec le calcul ou le réseau sont classés comme non \
-         proposés, car la méthode ne les distingue pas des VPN. Il en va de même des instances GPU : Rempart sait attribuer vos propres cartes \
+         détenus hors de l'Union européenne. S3, les répartiteurs de charge et les passerelles NAT sont classés comme proposés. \
+         Les instances Arm et physiques, les VPN et les liaisons privées ne le sont pas, ni les instances GPU : Rempart sait attribuer vos propres cartes \
          à des instances, mais aucune carte réelle n'a été testée. Les frais des Savings Plans et des réservations, ainsi que les remises, suivent \
          la classe des usages concernés. Les taxes figurent à part.",
     ),

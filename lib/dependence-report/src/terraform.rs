@@ -207,7 +207,7 @@ pub(crate) fn missing_hardware(resource: &Resource) -> Option<MissingFeature> {
         state::number(resource.get("guest_accelerator/0/count")).is_some_and(|count| count > 0);
     has_accelerator
         .then_some(MissingFeature::Accelerator)
-        .or_else(|| MissingFeature::find(service, &resource.text(attribute)))
+        .or_else(|| MissingFeature::find(service, &resource.text(attribute), crate::Method::default()))
 }
 
 /// Counts resources by type. Types without an equivalent come first, because they cause lock-in.

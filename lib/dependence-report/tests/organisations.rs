@@ -332,7 +332,7 @@ fn a_released_report_verifies_with_its_own_rules() {
         let text = std::fs::read_to_string(data(release).join("report.json")).unwrap();
         let mut original = page::read("report.json", &text).unwrap();
         let verdict = verify(&original, vec![data(release)]).unwrap();
-        assert!(verdict.same && verdict.earlier_method == (release != "released-0.4.0"), "{verdict:?}");
+        assert!(verdict.same && verdict.earlier_method, "{verdict:?}");
         original.pictures[0].foreign = original.pictures[0].total;
         assert!(!verify(&original, vec![data(release)]).unwrap().same);
     }

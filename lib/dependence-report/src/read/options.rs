@@ -47,13 +47,25 @@ pub enum Method {
     /// Release 0.3.0: adds native bills, ledgers, workbooks, resellers and instance types.
     V2,
     /// Release 0.4.0: accounts for every line, and adds receipts, discounts, savings plans, SIREN numbers and localised exports.
-    #[default]
     V3,
+    /// Counts NAT gateways and load balancers as offered, apart from VPNs and private links.
+    #[default]
+    V4,
 }
 
 impl Method {
     fn first() -> Method {
         Method::V1
+    }
+
+    /// Returns whether the rules that [`Method::V3`] introduced apply.
+    pub(crate) fn since_v3(self) -> bool {
+        !matches!(self, Method::V1 | Method::V2)
+    }
+
+    /// Returns whether the rules that [`Method::V4`] introduced apply.
+    pub(crate) fn since_v4(self) -> bool {
+        self.since_v3() && self != Method::V3
     }
 }
 
@@ -62,9 +74,8 @@ impl ReadOptions {
         self.method == Method::V1
     }
 
-    /// Returns whether the rules that [`Method::V3`] introduced apply.
     pub(crate) fn since_v3(&self) -> bool {
-        !matches!(self.method, Method::V1 | Method::V2)
+        self.method.since_v3()
     }
 }
 

@@ -63,7 +63,7 @@ impl<'a> Table<'a> {
             marks: RowMarks::default(),
             counted: FileOutcome::new(kind),
             sink,
-            hardware: Classifier::new(reading.since_v3()),
+            hardware: Classifier::new(reading.method),
             list: PendingList::new(reading.since_v3()),
             has_discount_rows: false,
             issues: BTreeMap::new(),

@@ -45,6 +45,14 @@ fn fees_and_discounts_follow_their_usage_and_tax_is_apart() {
 }
 
 #[test]
+fn s3_load_balancers_and_nat_gateways_are_offered_but_vpns_are_not() {
+    let header = "ProviderName,BillingCurrency,ServiceName,ChargeCategory,ChargeDescription,BilledCost";
+    let rows = "AWS,USD,EC2,Usage,EU-NatGateway-Hours,1 / AWS,USD,Elastic Load Balancing,Usage,LoadBalancerUsage,2 / \
+                AWS,USD,S3,Usage,TimedStorage-ByteHrs,4 / AWS,USD,VPC,Usage,EU-VPN-Usage-Hours,8";
+    assert_eq!(classes(header, rows), "runs-here 7, not-offered 8");
+}
+
+#[test]
 fn only_plain_instances_run_unchanged() {
     for (header, rows, expected) in [
         (
@@ -64,7 +72,7 @@ fn only_plain_instances_run_unchanged() {
         ),
         (
             "Tiers;Objet;Montant",
-            "AWS;EC2;1 / AWS;EC2 et S3;2 / AWS;Formation EC2;4 / Azure;Machines virtuelles NC6s;8",
+            "AWS;EC2;1 / AWS;RDS et EC2;2 / AWS;Formation EC2;4 / Azure;Machines virtuelles NC6s;8",
             "unknown 6, runs-here 1, not-offered 8",
         ),
     ] {
