@@ -29,6 +29,7 @@ mod download;
 mod error;
 mod identity;
 mod list;
+mod object_storage;
 mod operate;
 mod servers;
 mod service_account;

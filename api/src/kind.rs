@@ -416,6 +416,26 @@ kinds! {
         columns: [NAME, STATE, Text("EMAIL", "/spec/email"), Text("URL", "/spec/url"), Text("TOPICS", "/spec/topics"), AGE, REASON],
         with: [short_name],
     }
+    ObjectGateway {
+        name: "object-gateway", collection: "object-gateways", noun: "object gateway",
+        words: ["object-gateway", "object-gateways"],
+        provider: Catalogue, scope: Global, metadata: Global, since: 6, export: No,
+        spec: object_storage::ObjectGatewaySpec, status: Some(object_storage::ObjectGatewayStatus),
+        quota: None, parts: No, deletion: Last, command: Some(217), menu: Some(Services(30)),
+        columns: [NAME, State("HEALTH", "/status/health"), Text("ENDPOINT", "/spec/endpoint"), AGE, REASON],
+        with: [short_name],
+    }
+    // Not exported, because an account is of no use without its objects and keys. SECA omits the region from its metadata.
+    ObjectStorageAccount {
+        name: "object-storage-account", collection: "accounts", noun: "S3 account",
+        words: ["s3-account", "s3-accounts", "s3", "object-storage-account", "object-storage-accounts", "accounts"],
+        provider: ObjectStorage, scope: Workspace, metadata: RegionalWorkspace, since: 6, export: No,
+        spec: object_storage::ObjectStorageAccountSpec, status: Some(object_storage::ObjectStorageAccountStatus),
+        quota: None, parts: No, deletion: Last, command: Some(55), menu: Some(Storage(40)),
+        columns: [NAME, STATE, Bytes("USED", "/status/usage/bytes"), Gigabytes("QUOTA", "/spec/quotaGB"),
+            Text("BUCKETS", "/status/usage/buckets"), AGE, REASON],
+        with: [short_name],
+    }
 }
 
 #[cfg(test)]

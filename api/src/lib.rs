@@ -52,6 +52,7 @@ mod name;
 pub mod nat_gateway;
 pub mod network;
 pub mod notification;
+pub mod object_storage;
 pub mod portability;
 mod problem;
 pub mod protection;

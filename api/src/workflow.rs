@@ -17,6 +17,7 @@ use crate::cd::{AttachCd, EjectCd};
 use crate::inference::ApiKey;
 use crate::message::MessageId;
 use crate::notification::{ConfirmAddress, SendTest};
+use crate::object_storage::{PurgeAccount, RevokeAccessKey, RotateAccessKey};
 use crate::rescue::{Rescue, Unrescue};
 use crate::upload::UploadCheckpoint;
 use crate::{Kind, StringMap, Urn};
@@ -167,6 +168,18 @@ workflows! {
     SendTest(SendTest) {
         name: "send-test", kinds: [NotificationChannel], since: 6, verb: "test",
         summary: "Send a test notification, or the code of an unconfirmed address",
+    }
+    RotateAccessKey(RotateAccessKey) {
+        name: "rotate-access-key", kinds: [ObjectStorageAccount], since: 6, verb: "rotate the key of",
+        summary: "Add a second access key to an S3 account",
+    }
+    RevokeAccessKey(RevokeAccessKey) {
+        name: "revoke-access-key", kinds: [ObjectStorageAccount], since: 6, verb: "revoke a key of",
+        summary: "Revoke an access key of an S3 account",
+    }
+    PurgeAccount(PurgeAccount) {
+        name: "purge", kinds: [ObjectStorageAccount], since: 6, verb: "purge",
+        summary: "Delete an S3 account with all its buckets and objects",
     }
 }
 

@@ -41,6 +41,7 @@ pub(crate) mod rescue;
 pub(crate) mod resize;
 pub(crate) mod resources;
 pub(crate) mod routes;
+pub(crate) mod s3;
 pub(crate) mod security_group;
 pub(crate) mod sessions;
 pub(crate) mod snapshot;

@@ -20,6 +20,8 @@ mod image_downloads;
 mod instance_metrics;
 mod model_downloads;
 pub mod notifications;
+mod object_accounts;
+mod object_gateway;
 mod pacing;
 pub mod pki;
 pub mod raft;

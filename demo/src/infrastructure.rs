@@ -168,7 +168,7 @@ pub(crate) async fn bring_up(
     internet::start(dir)?;
     if let Some(ceph) = ceph {
         storage::connect_hosts(ceph, &layout).await?;
-        screen.done("Ceph is running (a monitor, a manager and one OSD), and each host has its own address and key in it");
+        screen.done("Ceph is running (a monitor, a manager, one OSD and an S3 gateway), and each host has its own address and key in it");
     }
     let mut libvirt_uris = Vec::new();
     for (name, hypervisor) in HOSTS.iter().zip(started) {

@@ -80,9 +80,14 @@ enum DemoCommand {
         #[arg(value_parser = infrastructure::HOSTS)]
         host: String,
     },
-    /// Forward the controllers' internal ports into the hosts' network namespaces. Started by `up`.
+    /// Forward the controllers' internal ports into the hosts' network namespaces, and the object gateway's out of its own.
+    /// Started by `up`.
     #[command(hide = true)]
-    Forward { ports: Vec<u16> },
+    Forward {
+        ports: Vec<u16>,
+        #[arg(long)]
+        gateway: Vec<u16>,
+    },
     /// Forward the certificate authority's port into the external network. Started by `up`.
     #[command(hide = true)]
     ForwardAuthority,
@@ -150,7 +155,7 @@ fn dispatch(cli: &Cli) -> anyhow::Result<()> {
             let directory = enter(&cli.dir)?;
             runtime()?.block_on(power::on(&Infrastructure::read(directory.path())?, host))
         }
-        DemoCommand::Forward { ports } => storage::forward(&cli.dir, ports),
+        DemoCommand::Forward { ports, gateway } => storage::forward(&cli.dir, ports, gateway),
         DemoCommand::ForwardAuthority => internet::forward(&cli.dir),
         DemoCommand::Shell { command } => {
             let namespace_path = cli.dir.join("outside");

@@ -303,6 +303,15 @@ fn next_steps(dir: &Path, infrastructure: &Infrastructure, image: Image, failove
             ("rempart --context operator fleet instances".to_owned(), "they run on the other host"),
             (format!("rempart-demo power-on {host}"), "boot it; it rejoins"),
         ];
+        let object_storage = [
+            ("rempart s3 create assets".to_owned(), "create an S3 account"),
+            ("rempart s3 create-bucket assets photos".to_owned(), ""),
+            (
+                "rempart s3 settings assets --for aws".to_owned(),
+                "usable in guests, and in rempart-demo shell",
+            ),
+        ];
+        steps.splice(1..1, object_storage);
         steps.splice(1..1, power_cut);
     }
     print_line("\nThe demo keeps running. Try these next, in this shell or another:\n");

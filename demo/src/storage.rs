@@ -1,7 +1,8 @@
-//! The demo's optional Ceph cluster.
+//! The demo's optional Ceph cluster, with its object gateway.
 //!
 //! A fence blocks an address, so each host needs its own. Its agent therefore runs inside the host's network namespace, like its
-//! guests, and reaches the controllers on the server's loopback through a forwarder process.
+//! guests, and reaches the controllers on the server's loopback through a forwarder process. That also lets the
+//! controllers reach the gateway, which guests and the external network reach through a router.
 
 use std::fs;
 use std::mem::ManuallyDrop;
@@ -11,7 +12,9 @@ use std::thread::JoinHandle;
 
 use anyhow::{Context as _, anyhow};
 use clap::ValueEnum;
-use rempart_lab::{Ceph, Forwarder, Hypervisor, Layout, StorageNetwork};
+use rempart_lab::{
+    Ceph, ExternalNetwork, Forwarder, Hypervisor, Layout, StorageNetwork, free_port, write_secret,
+};
 use serde_json::{Value, json};
 
 use crate::infrastructure::{self, HOSTS, host_number, hypervisor_dir, network};
@@ -19,6 +22,8 @@ use crate::processes;
 use crate::screen::{Screen, print_line};
 
 const CEPH_DIR: &str = "ceph";
+/// The file with the definition of the object gateway.
+const GATEWAY_FILE: &str = "object-gateway.json";
 
 /// Name of the forwarder process.
 const FORWARDER: &str = "forwarder";
@@ -36,7 +41,7 @@ spec: { iops: 5000, minVolumeSize: 1, type: remote-durable }
 pub(crate) enum Storage {
     /// Files on each host; shows a live migration.
     Local,
-    /// A single-node Ceph cluster; shows a failover.
+    /// A single-node Ceph cluster; shows a failover, and offers S3.
     Ceph,
 }
 
@@ -51,6 +56,8 @@ impl Storage {
 pub(crate) struct StartingCeph {
     storage_network: ManuallyDrop<StorageNetwork>,
     cluster: JoinHandle<anyhow::Result<ManuallyDrop<Ceph>>>,
+    /// The ports of S3 and of the admin API.
+    gateway_ports: [u16; 2],
 }
 
 /// Creates the storage network, and begins to start Ceph on it.
@@ -61,8 +68,15 @@ pub(crate) fn start_ceph(dir: &Path) -> anyhow::Result<StartingCeph> {
     let storage_network = ManuallyDrop::new(StorageNetwork::create(dir)?);
     let handle = StorageNetwork::attach(dir).context("the storage network was removed")?;
     let ceph_dir = dir.join(CEPH_DIR);
-    let cluster = std::thread::spawn(move || handle.start_ceph(&ceph_dir).map(ManuallyDrop::new));
-    Ok(StartingCeph { storage_network, cluster })
+    let (definition, gateway_ports) = (dir.join(GATEWAY_FILE), [free_port()?, free_port()?]);
+    let cluster = std::thread::spawn(move || {
+        let ceph = ManuallyDrop::new(handle.start_ceph(&ceph_dir)?);
+        let spec = ceph.start_gateway(gateway_ports[0], gateway_ports[1])?;
+        let gateway = json!({ "metadata": { "kind": "object-gateway", "name": "ceph" }, "spec": spec });
+        write_secret(&definition, &format!("{gateway:#}"))?;
+        Ok(ceph)
+    });
+    Ok(StartingCeph { storage_network, cluster, gateway_ports })
 }
 
 /// Waits for Ceph, and connects the hosts to it and to the controllers. Their hypervisors must be running.
@@ -73,6 +87,8 @@ pub(crate) async fn connect_hosts(starting: StartingCeph, layout: &Layout) -> an
     let dir = &layout.dir;
     let mut command = Command::new(std::env::current_exe()?);
     command.arg("--dir").arg(dir).arg("forward").args(layout.ports.iter().map(|(_, port)| port.to_string()));
+    command.args(starting.gateway_ports.map(|port| format!("--gateway={port}")));
+    starting.storage_network.route_to(&ExternalNetwork::attach(dir))?;
     processes::start(dir, FORWARDER, command)?;
     let ceph = starting.cluster.join().map_err(|_| anyhow!("starting Ceph panicked"))??;
     for host in HOSTS {
@@ -86,11 +102,15 @@ pub(crate) async fn connect_hosts(starting: StartingCeph, layout: &Layout) -> an
     .await
 }
 
-/// Forwards loopback ports of both hosts to the server's own, until the process is killed.
+/// Forwards loopback ports of both hosts to the server's own, and those of the server to the gateway, until the process is killed.
 ///
 /// # Errors
 /// If a port cannot be bound.
-pub(crate) fn forward(dir: &Path, ports: &[u16]) -> anyhow::Result<()> {
+pub(crate) fn forward(dir: &Path, ports: &[u16], gateway_ports: &[u16]) -> anyhow::Result<()> {
+    let storage_network = StorageNetwork::attach(dir).context("the storage network was removed")?;
+    for port in gateway_ports {
+        storage_network.forward_port(*port).with_context(|| format!("listening on port {port}"))?;
+    }
     for host in HOSTS {
         for port in ports {
             let listening = Forwarder::default().forward(&network(dir, host), *port);
@@ -111,15 +131,16 @@ pub(crate) fn is_usable(host: &str, status: &Value) -> bool {
         && pool["clientAddresses"] == json!([StorageNetwork::host_address(host_number(host))])
 }
 
-/// Shows the operator making Ceph the default for new volumes.
+/// Shows the operator making Ceph the default for new volumes, and connecting its object gateway.
 ///
 /// # Errors
 /// If a command fails.
 pub(crate) fn offer(dir: &Path, screen: &Screen) -> anyhow::Result<()> {
-    print_line("\nThe operator makes Ceph the default storage for new volumes.");
+    print_line("\nThe operator makes Ceph the default storage for new volumes, and connects its S3 gateway.");
     let file = dir.join("ceph.yaml");
     fs::write(&file, SKU)?;
     screen.run(&["--context", "operator", "apply", "-f", &file.display().to_string()])?;
+    screen.run(&["--context", "operator", "apply", "-f", &dir.join(GATEWAY_FILE).display().to_string()])?;
     screen.run(&["--context", "operator", "fleet", "pools"])
 }
 

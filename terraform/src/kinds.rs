@@ -88,6 +88,19 @@ fn outputs_of(kind: Kind) -> Vec<Attribute> {
             ("address", "address", Type::Text, "Address in the endpoint's network."),
             ("public_address", "publicAddress", Type::Text, "Public address, if it has one."),
         ],
+        Kind::ObjectStorageAccount => &[
+            ("access_key", "accessKey", Type::Text, "The newest access key."),
+            ("secret_key", "secretKey", Type::Text, "Its secret, if the caller may change the account."),
+            ("canonical_user_id", "canonicalUserId", Type::Text, "The account's ID in access control lists."),
+            ("endpoint", "endpoint", Type::Text, "The URL of S3, for path-style requests."),
+            ("region", "region", Type::Text, "The region that S3 clients name."),
+            (
+                "ca_certificate",
+                "caCertificate",
+                Type::Text,
+                "The endpoint's certificate authority, if it is a private one.",
+            ),
+        ],
         Kind::SshKey => {
             &[("fingerprint", "fingerprint", Type::Text, "Fingerprint of the key: `SHA256:...`.")]
         }
@@ -95,6 +108,7 @@ fn outputs_of(kind: Kind) -> Vec<Attribute> {
     };
     let output = |(name, member, kind, description): &(&str, &str, Type, &str)| Attribute {
         member: (*member).to_owned(),
+        sensitive: *member == "secretKey",
         ..Attribute::new(name, kind.clone(), Presence::Computed, description)
     };
     outputs.iter().map(output).collect()

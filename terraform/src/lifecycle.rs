@@ -101,7 +101,10 @@ impl Lifecycle<'_> {
             Kind::Host => from_api(&resource.spec, &hosts::without_defaults(known, &view.spec)),
             _ => from_api(&resource.spec, &view.spec),
         };
-        if matches!(resource.kind, Kind::BackupBucket | Kind::ModelEndpoint | Kind::Certificate) {
+        if matches!(
+            resource.kind,
+            Kind::BackupBucket | Kind::ModelEndpoint | Kind::Certificate | Kind::ObjectGateway
+        ) {
             // The server never returns the secret, so keep the known value.
             let configured = secrets(resource)
                 .filter_map(|one| Some((one.name.clone(), known.get(&one.name)?.text()?.into())));
@@ -327,6 +330,11 @@ impl Lifecycle<'_> {
             _ = stopping.wait_for(|stopping| *stopping) => return WaitResult::NotYet("Terraform was interrupted.".to_owned()),
         };
         match waited {
+            // The wait may have ended with the event of a watch, which never has the secret key.
+            Ok(Some(_)) if urn.kind() == Kind::ObjectStorageAccount => match self.client.get(urn).await {
+                Ok(view) => WaitResult::Reached(Some(Box::new(view))),
+                Err(failure) => WaitResult::Failed(from_failure(self.resource, "read", urn, &failure)),
+            },
             Ok(view) => WaitResult::Reached(view.map(Box::new)),
             Err(WaitError::Client(failure)) => {
                 WaitResult::Failed(from_failure(self.resource, "wait for", urn, &failure))

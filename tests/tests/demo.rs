@@ -4,6 +4,7 @@
 //! The test runs the same program as `make demo`, in its own directory and on any free ports.
 
 mod ceph;
+mod object_storage;
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};

@@ -40,6 +40,7 @@ mod migration;
 mod models;
 mod networks;
 mod notifications;
+mod object_storage;
 mod oidc;
 mod operate;
 mod power;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::{CephError, ConnectArguments, SetupArguments, connect, setup};
+use crate::{CephError, ConnectArguments, GatewayArguments, SetupArguments, connect, setup};
 
 /// A subcommand of `rempart-agent ceph`.
 #[derive(Debug, clap::Subcommand)]
@@ -13,6 +13,8 @@ pub enum CephCommand {
     Setup(SetupArguments),
     /// Print the token with which other servers join this Ceph cluster. It contains the administrator's key.
     Token,
+    /// Add an S3 gateway with TLS to this server of the Ceph cluster, and print its definition for `rempart apply -f -`.
+    Gateway(GatewayArguments),
 }
 
 /// Runs a command for the host `host_name`, and returns the text for standard output.
@@ -27,5 +29,6 @@ pub fn run(command: CephCommand, data_dir: &Path, host_name: &str) -> Result<Str
         }
         CephCommand::Setup(arguments) => setup::run(&arguments, data_dir, host_name),
         CephCommand::Token => setup::join_token(),
+        CephCommand::Gateway(arguments) => setup::gateway::run(&arguments, host_name),
     }
 }

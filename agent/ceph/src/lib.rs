@@ -27,4 +27,5 @@ pub use error::CephError;
 pub use images::{ImageInfo, ImageSnapshot, ImageWatch};
 pub use pool::CephPool;
 pub use setup::SetupArguments;
+pub use setup::gateway::GatewayArguments;
 pub use status::{Health, PoolStatus};

@@ -7,6 +7,7 @@
 //! monitor servers keep the administrator's key, because their database holds all keys anyway.
 
 mod disk;
+pub(crate) mod gateway;
 mod monitor;
 mod osd;
 mod server;

@@ -156,8 +156,11 @@ pub(super) fn open_location(
     let credentials = (!place.access_key_id.is_empty() || !place.secret_access_key.is_empty())
         .then(|| Credentials::new(&place.access_key_id, &place.secret_access_key));
     let (endpoint, region) = (non_empty(&place.endpoint), non_empty(&place.region));
-    let found =
+    let mut found =
         Location::parse(&place.place, endpoint.as_deref(), region.as_deref(), credentials.transpose()?)?;
+    if let Location::Bucket(bucket) = &mut found {
+        bucket.authority = non_empty(&place.ca_certificate);
+    }
     if let Location::Directory(directory) = &found
         && !place.same_disk
     {
@@ -174,7 +177,12 @@ pub(super) fn open_location(
     }
 
     let store = if place.of_tenant {
-        Store::open_untrusted(&found, &host.bucket_networks)
+        let gateway =
+            place.gateway_addresses.iter().filter_map(|address| address.parse::<std::net::IpAddr>().ok());
+        Store::open_untrusted(
+            &found,
+            &Vec::from_iter(gateway.map(Into::into).chain(host.bucket_networks.iter().copied())),
+        )
     } else {
         Store::open(&found)
     };

@@ -68,6 +68,7 @@ pub const ITEMS: &[Item] = &[
     item("load-balancer", Kind::LoadBalancer, ["Networking", "Application Networking"], false),
     item("nat-gateway", Kind::NatGateway, ["Networking", "Network Routing"], false),
     item("model-endpoint", Kind::ModelEndpoint, ["AI and Machine Learning", "Generative AI"], false),
+    item("object-storage", Kind::ObjectStorageAccount, ["Storage", "Object Storage"], false),
 ];
 
 impl Item {
@@ -115,8 +116,8 @@ pub struct PriceListSpec {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct ListedPrice {
-    /// `instance`, `stopped-instance`, `gpu`, `volume`, `snapshot`, `backup`, `image`, `public-ip`, `load-balancer`, `nat-gateway` or
-    /// `model-endpoint`.
+    /// `instance`, `stopped-instance`, `gpu`, `volume`, `snapshot`, `backup`, `image`, `public-ip`, `load-balancer`, `nat-gateway`,
+    /// `model-endpoint` or `object-storage`.
     #[schemars(length(min = 1, max = 32))]
     pub item: String,
     /// The name of the SKU, GPU model or backup target, or `ipv4` or `ipv6`. Without it, the price is for all other variants.

@@ -67,6 +67,8 @@ providers! {
     NetworkServices { name: "rempart.network", version: "v1", since: 5, granted_with: Some(Network) }
     /// SECA's extension for NAT gateways.
     NatGateway { name: "seca.natgateway", version: "v1beta1", since: 5, granted_with: Some(Network) }
+    /// SECA's extension for object storage.
+    ObjectStorage { name: "seca.objectstorage", version: "v1beta1", since: 6, granted_with: Some(Storage) }
 }
 
 impl Provider {

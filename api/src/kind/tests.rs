@@ -31,7 +31,10 @@ fn exported_kinds_belong_to_a_tenant_and_have_distinct_positions() {
 #[test]
 fn table_has_all_seca_kinds_and_unique_collections() {
     let seca = Kind::table().iter().filter(|row| row.provider.name().starts_with("seca.")).count();
-    assert_eq!(seca, 20, "the foundation has 18; load balancers and NAT gateways are extensions");
+    assert_eq!(
+        seca, 21,
+        "the foundation has 18; load balancers, NAT gateways and S3 accounts are extensions"
+    );
     for row in Kind::table() {
         assert_eq!(Kind::of_provider(row.provider, row.collection), Some(row.kind));
         assert_eq!(Kind::of_collection(row.provider, row.collection, row.scope), Some(row.kind));

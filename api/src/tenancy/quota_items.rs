@@ -57,6 +57,8 @@ quota_items! {
     LoadBalancers { name: "loadBalancers", noun: "load balancers", since: 5 }
     /// NAT gateways. Like GPUs, usage lists them only if some are used or limited.
     NatGateways { name: "natGateways", noun: "NAT gateways", since: 5 }
+    /// The sum of the quotas of S3 accounts. Like GPUs, usage lists it only if some is used or limited.
+    ObjectStorageGb { name: "objectStorageGB", noun: "GB of object storage", since: 6 }
 }
 
 /// Preferred name of [`Countable`].

@@ -4,6 +4,7 @@ mod endpoints;
 mod gpus;
 mod migrations;
 mod notifications;
+mod object_storage;
 mod provider_networks;
 pub(crate) mod specs;
 #[path = "../tests/random/transcript.rs"]
@@ -34,6 +35,7 @@ pub(crate) use endpoints::{api_key, endpoint};
 pub(crate) use gpus::with_gpus;
 pub(crate) use migrations::{migrating_host, migration};
 pub(crate) use notifications::{channel, webhook_spec};
+pub(crate) use object_storage::{gateway_spec, object_gateway, s3_account};
 pub(crate) use provider_networks::{office, office_grant, office_spec};
 pub(crate) use specs::*;
 pub(crate) use workflows::listed;

@@ -199,6 +199,7 @@ impl State {
                 || self.referrers(urn).next().is_some()
                 || !object.snapshot_volumes().is_empty()
                 || self.managed_by(urn).next().is_some()
+                || object.account_detail().is_some() && self.object_gateway().is_some()
                 || object.is_in_target();
             assert!(held, "{urn} is being deleted and nothing blocks its removal");
         }

@@ -58,29 +58,31 @@ pub use self::core::command::{
     FailoverStep, FillCommand, FoundCommand, HostAction, HostAddressesCommand, HostCommand, HostName,
     HostSeen, InstanceCommand, InstanceReport, InventoryItem, InventoryKind, MigrationCommand,
     MigrationEvent, MigrationReport, MovedVolume, NotificationCommand, NotificationStep, ObjectReport,
-    OrphanAction, OrphanCommand, PlaceCommand, PowerAction, PowerCommand, PutCommand, RedeemCommand,
-    RefusedCall, ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, ResumeCommand, RevertCommand,
-    SnapshotsReport, TakenSnapshot, TokenUse, UnlockCommand, UpgradeCommand, VolumeReport, WindDownCommand,
+    ObjectStorageCommand, ObjectStorageEvent, OrphanAction, OrphanCommand, PlaceCommand, PowerAction,
+    PowerCommand, PutCommand, RedeemCommand, RefusedCall, ReleaseCommand, ReplicaCommand, ReplicaIntent,
+    ReportCommand, ResumeCommand, RevertCommand, SnapshotsReport, TakenSnapshot, TokenUse, UnlockCommand,
+    UpgradeCommand, VolumeReport, WindDownCommand,
 };
 pub use self::core::conflicts;
 pub use self::core::envelope::{DecodeError, ENVELOPE_FORMAT, Envelope};
 pub use self::core::explanation::Explanation;
 pub use self::core::message::{self as messages, Message};
 pub use self::core::object::{
-    AbortRequest, AlertKey, AwaitedChanges, BackupDetail, BackupDisk, BackupGeneration, BalancerDetail,
-    BlocklistEntry, BlocksDetail, CertificateDetail, ChannelDetail, CopiedFrom, CpuFeatures, CpuModel,
-    CustomerKey, DesiredPower, DetachingDisk, Detail, DownloadProgress, DrainDetail, EncryptedUpload,
-    EndpointRollout, EngineSettings, EventType, Failure, Fence, FenceObstacle, GuestImpact, Hardware,
-    HardwareDisk, HardwareNic, HostAddresses, HostAssignment, HostCredential, HostDetail, ImageCapture,
-    ImageDetail, ImageDownload, ImportedIdentity, ImportedTpm, IncomingPlacement, InstanceDetail,
-    InstanceSettings, InternetAccess, IssuedCertificate, Layout, Mac, MachineType, MeteredPeriod, Meters,
-    MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, ModelFootprint, NatGatewayDetail,
-    NicDetail, Object, ObservedState, OffCause, OpenInterval, OrderChallenges, OrderFailure, Owner,
-    PendingBootVolume, PendingChange, PendingDataVolume, PendingSize, Placement, Preflight, Proof,
-    ProxyState, PublicIpDetail, ReadError, RescueMode, RescueSystem, RestoredFrom, RetainedCertificate,
-    SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail, ServedCertificate, ServiceDetail,
-    ServiceReport, ServiceState, SessionDetail, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume,
-    SparseMap, StoredModel, StoredPasskey, TargetDetail, UserDetail, VolumeBackups, VolumeDetail,
+    AbortRequest, AccountDetail, AlertKey, AwaitedChanges, BackupDetail, BackupDisk, BackupGeneration,
+    BalancerDetail, BlocklistEntry, BlocksDetail, CertificateDetail, ChannelDetail, CopiedFrom, CpuFeatures,
+    CpuModel, CustomerKey, DesiredPower, DetachingDisk, Detail, DownloadProgress, DrainDetail,
+    EncryptedUpload, EndpointRollout, EngineSettings, EventType, Failure, Fence, FenceObstacle,
+    GatewayReport, GuestImpact, Hardware, HardwareDisk, HardwareNic, HostAddresses, HostAssignment,
+    HostCredential, HostDetail, ImageCapture, ImageDetail, ImageDownload, ImportedIdentity, ImportedTpm,
+    IncomingPlacement, InstanceDetail, InstanceSettings, InternetAccess, IssuedCertificate, Layout, Mac,
+    MachineType, MeteredPeriod, Meters, MigrationDetail, MigrationMember, MigrationTraits, ModelDetail,
+    ModelFootprint, NatGatewayDetail, NicDetail, Object, ObservedState, OffCause, OpenInterval,
+    OrderChallenges, OrderFailure, Owner, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize,
+    Placement, Preflight, Proof, ProxyState, PublicIpDetail, ReadError, RescueMode, RescueSystem,
+    RestoredFrom, RetainedCertificate, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail,
+    ServedCertificate, ServiceDetail, ServiceReport, ServiceState, SessionDetail, SnapshotDetail,
+    SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel, StoredPasskey, TargetDetail,
+    UserDetail, VolumeBackups, VolumeDetail,
 };
 #[cfg(feature = "planted")]
 pub use self::core::planted::plant;
@@ -102,6 +104,7 @@ pub use self::core::tx::ObjectChange;
 pub use self::core::tx::metering::UsageRecord;
 pub use self::core::version::ClusterVersion;
 pub use self::iam::users::{INVITATION_LIFETIME_MS, SecretKind};
+pub use self::storage::object_storage::{DesiredAccount, Removal, gateway_user, is_gateway_user};
 pub use apply::ApplyResult;
 pub use billing::rating::Rater;
 pub use billing::spending::Spending;

@@ -1,7 +1,8 @@
-//! Volumes, and the copies of their data: images, snapshots and backups.
+//! Volumes, the copies of their data (images, snapshots and backups), and object storage.
 
 pub(crate) mod backups;
 pub(crate) mod images;
+pub(crate) mod object_storage;
 pub(crate) mod snapshots;
 pub(crate) mod volumes;
 

@@ -66,6 +66,13 @@ pub struct ViewContext {
     owner: Option<Urn>,
 }
 
+impl ViewContext {
+    /// Adds the secret key of an S3 account. It is not in the state, and only some callers may see it.
+    pub fn reveal_secret_key(&mut self, secret: Option<String>) {
+        self.fields.set_some("secretKey", secret);
+    }
+}
+
 /// Computes the parts of the view of `object` that depend on other objects.
 pub fn view_context(state: &State, object: &Object, show: ViewOptions<'_>) -> ViewContext {
     let fresh = VerdictCache::default();

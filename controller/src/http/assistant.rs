@@ -247,8 +247,7 @@ impl rempart_mcp::Assistant for InProcessClient {
 }
 
 fn for_assistant(response: String) -> String {
-    serde_json::from_str(&response)
-        .map_or(response, |json| rempart_mcp::without_message_ids(json).to_string())
+    serde_json::from_str(&response).map_or(response, |json| rempart_mcp::for_language_model(json).to_string())
 }
 
 fn path_of(urn: &Urn) -> String {
@@ -288,5 +287,5 @@ fn summary_line(view: &Value) -> String {
             part.remove(left_out);
         }
     }
-    rempart_mcp::without_message_ids(short).to_string()
+    rempart_mcp::for_language_model(short).to_string()
 }

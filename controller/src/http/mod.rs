@@ -23,6 +23,7 @@ mod instance_metrics;
 mod manual;
 mod measure;
 mod middleware;
+mod object_storage;
 mod openapi;
 mod operate;
 mod orphans;

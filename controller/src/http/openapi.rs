@@ -33,6 +33,7 @@ mod dry_run;
 mod events;
 mod message_ids;
 mod metrics;
+mod object_storage;
 mod operate;
 mod orphans;
 mod parameters;
@@ -69,6 +70,7 @@ pub(super) fn document() -> Value {
     operate::add(&mut paths, &mut schemas);
     audit::add(&mut paths, &mut schemas);
     billing::add(&mut paths, &mut schemas);
+    object_storage::add(&mut paths, &mut schemas);
     assistant::add(&mut paths);
     dry_run::add(&mut paths, &mut schemas);
     workflow::add(&mut paths, &mut schemas);

@@ -17,8 +17,8 @@ use super::session::logins;
 use super::users::{ceremonies, confirmation, invitations, members};
 use super::{
     HttpSettings, assistant, audit_trail, backup, billing, cluster, console, distributions, docs, download,
-    dry_run, events, fleet_network, instance_metrics, manual, openapi, operate, session, sign_in, upload,
-    users, web_console, workflow,
+    dry_run, events, fleet_network, instance_metrics, manual, object_storage, openapi, operate, session,
+    sign_in, upload, users, web_console, workflow,
 };
 use builder::{StaticRoute, at, public};
 
@@ -40,7 +40,7 @@ pub(super) enum Access {
     ConsoleToken,
     /// Callers who may stop and start the instance in the path.
     Power,
-    /// Callers who may change the instance or volume in the path.
+    /// Callers who may change the instance, volume or S3 account in the path.
     Writers,
     /// Callers who may create the snapshot or image in the path, or a snapshot in the workspace of the volume in the path.
     Copy,
@@ -116,6 +116,11 @@ pub(super) static TABLE: LazyLock<Vec<StaticRoute>> = LazyLock::new(|| {
         at(download::IMAGE).get(Copy, download::read_file),
         at(download::VOLUME).get(Copy, download::read_file),
         at(api::upload::BLOCKS).post(Access::Writers, upload::blocks::write),
+        at(api::object_storage::BUCKETS)
+            .get(Readers, object_storage::list_buckets)
+            .post(Access::Writers, object_storage::create_bucket),
+        at(api::object_storage::BUCKET).delete(Access::Writers, object_storage::delete_bucket),
+        at(api::object_storage::CLIENT_SETTINGS).get(Access::Writers, object_storage::show_client_settings),
         at(api::image::DISTRIBUTIONS).get(Authenticated, distributions::list),
         at(api::metrics::CURRENT).get(Readers, instance_metrics::current),
         at(api::metrics::PROMETHEUS).get(Readers, instance_metrics::prometheus),

@@ -45,6 +45,7 @@ pub struct Sealer {
     acme_accounts: hmac::Key,
     passwords: hmac::Key,
     tpms: hmac::Key,
+    s3_keys: hmac::Key,
     checkpoints: [u8; ROOT_BYTES],
 }
 
@@ -99,6 +100,7 @@ impl Sealer {
                 acme_accounts: hmac::Key::new(hmac::HMAC_SHA256, &derived("ACME accounts")?),
                 passwords: hmac::Key::new(hmac::HMAC_SHA256, &derived("initial passwords")?),
                 tpms: hmac::Key::new(hmac::HMAC_SHA256, &derived("TPM states")?),
+                s3_keys: hmac::Key::new(hmac::HMAC_SHA256, &derived("S3 secret keys")?),
                 checkpoints: derived("audit checkpoints")?,
             })
         };
@@ -151,6 +153,12 @@ impl Sealer {
     pub fn confirmation_code(&self, channel: Uuid) -> String {
         let mac = self.mac(format!("confirmation code {channel}").as_bytes());
         Vec::from_iter(mac.chunks(2).take(4).map(hex::encode)).join("-")
+    }
+
+    /// Derives the secret of an S3 account's access key, so that the log need not hold it. Its 40 characters need no quoting.
+    pub fn s3_secret_key(&self, account: Uuid, access_key: &str) -> String {
+        let mac = hmac::sign(&self.s3_keys, &[account.as_bytes(), access_key.as_bytes()].concat());
+        hex::encode(&mac.as_ref()[..20])
     }
 
     /// Derives the private key of a workspace's backups. The root key yields those of all workspaces.
@@ -237,7 +245,7 @@ fn may_have_secrets(spec: &Spec) -> bool {
         Spec::Model(model) => model.hub_token.is_some(),
         Spec::Certificate(certificate) => certificate.private_key.is_some(),
         Spec::Instance(instance) => instance.user_data.is_some(),
-        Spec::BackupBucket(_) => true,
+        Spec::BackupBucket(_) | Spec::ObjectGateway(_) => true,
         Spec::NotificationChannel(channel) => channel.signing_secret.is_some(),
         Spec::Host(host) => host.bmc_password.is_some(),
         Spec::BackupTarget(target) => target.secret_access_key.is_some(),

@@ -275,6 +275,7 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
         },
         Command::Billing(BillingCommand::Tick)
         | Command::Notification(_)
+        | Command::ObjectStorage(_)
         | Command::Audit(_)
         | Command::HostAddresses(_)
         | Command::HostSeen(_)

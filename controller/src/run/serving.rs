@@ -27,6 +27,8 @@ use crate::http::{self, Interface};
 use crate::image_downloads::ImageDownloads;
 use crate::model_downloads::ModelDownloads;
 use crate::notifications::{DeliveryLimits, Mailer, Notifier, WebhookClient};
+use crate::object_accounts::AccountReconciler;
+use crate::object_gateway::GatewayClients;
 use crate::pki::{self, ClusterDir, Peers, RollbackGuard};
 use crate::raft::Node;
 use crate::reconcile::{self, FoundingSettings};
@@ -100,6 +102,9 @@ impl RunningController {
             client: acme,
         };
         background.spawn("certificate orders", orders.run());
+        let gateways = GatewayClients::new(keys.sealer.clone());
+        let accounts = AccountReconciler { node: node.clone(), replica: replica.clone(), gateways };
+        background.spawn("object storage accounts", accounts.run());
         background
             .spawn("notifier", notifier(settings, &node, &replica, &services, keys.sealer.clone()).run());
         background.spawn("backup dispatcher", services.volume_backups.clone().run());

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use rempart_api::workflow::Workflow;
 use rempart_api::{Kind, Urn, Verbs};
 use rempart_model::{
     MemberEvent, Refusal, RefusalClass, SHARED_TENANT, State, VerbSet, Visibility, is_shared, message,
@@ -37,9 +38,12 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
     let operator = caller.operates;
     let subject = caller.subject.as_str();
     let may = || state.is_allowed(subject, urn, call.verbs());
+    let is_purge = matches!(call, Call::Workflow { workflow: Workflow::PurgeAccount(_), .. });
     let allowed = match urn.kind() {
         // Operators need to see the progress of a stuck resource to repair it.
         _ if operator && matches!(call, Call::Explain { .. }) => true,
+        // The members of a deleted tenant can change nothing, and its deletion waits for these objects.
+        _ if operator && is_purge && state.is_abandoned_account(urn) => return Ok(true),
         // A trace reveals security group rules.
         _ if matches!(call, Call::Trace { .. }) => {
             may() && state.is_allowed(subject, &urn.sibling(Kind::SecurityGroup, ""), VerbSet::LIST)
@@ -84,6 +88,7 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
         | Kind::TokenRevocation
         | Kind::AddressPool
         | Kind::ProviderNetwork
+        | Kind::ObjectGateway
         | Kind::BackupTarget => operator,
         _ if urn.tenant() == SHARED_TENANT => operator || (!call.is_write() && is_shared(urn.kind())),
         // Naming a digest would give access to bytes that others uploaded.
@@ -105,7 +110,14 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
         return Err(ServiceError::Forbidden);
     }
     let tenant = if matches!(call, Call::Member(_)) { urn.name() } else { urn.tenant() };
-    if (call.is_write() || call.is_planned()) && state.is_suspended(tenant) {
+    if call.is_write() || call.is_planned() {
+        check_not_suspended(state, tenant)?;
+    }
+    Ok(operator)
+}
+
+pub(super) fn check_not_suspended(state: &State, tenant: &str) -> Result<(), ServiceError> {
+    if state.is_suspended(tenant) {
         return Err(ServiceError::Refused(Refusal::new(
             RefusalClass::Forbidden,
             message!(
@@ -114,7 +126,7 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
             ),
         )));
     }
-    Ok(operator)
+    Ok(())
 }
 
 /// Returns the part of a collection visible to a caller who may list it. Only workspaces are filtered.

@@ -97,6 +97,9 @@ pub enum Fault {
     /// Peers reject this replica's certificate: the replica was removed, or the certificate is not valid.
     #[error("the leader does not accept this controller as a cluster member: {0}")]
     Excluded(String),
+    /// The object gateway did not answer, or failed. Only the controller that a client has called returns this.
+    #[error("the object storage service is not responding")]
+    ObjectGateway,
     /// This replica is shutting down.
     #[error("this controller is shutting down")]
     Stopping,

@@ -149,6 +149,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         waiting_long: state.waiting().filter(has_waited_long).count(),
         without_backup: volumes_without_backup(state),
         held_month: state.held_month(),
+        object_storage: findings::ObjectStorageFacts::of(state),
         audit_stream: state.core().audit.stream.clone(),
         suspect_backups: state.of_kind(Kind::Backup).filter(|backup| backup.may_lack_changes()).count(),
     };

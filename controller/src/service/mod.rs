@@ -20,6 +20,7 @@ mod installation;
 mod list;
 mod logins;
 mod network_gauges;
+mod object_storage;
 mod orphans;
 mod outage;
 mod password;
@@ -44,9 +45,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rempart_api::{Kind, Phase, Provider, console, events, standing};
-use rempart_model::{
-    Answer, ClusterVersion, Command, Envelope, Outcome, State, ViewOptions, view_context, view_in,
-};
+use rempart_model::{Answer, ClusterVersion, Command, Envelope, Outcome, State, ViewOptions};
 use rempart_proto::raft::v1::leader_server::LeaderServer;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
@@ -64,13 +63,14 @@ pub use upload::UploadTarget;
 pub use view_cache::Json;
 pub use watch::{Event, Watch, WatchScope};
 
+use crate::object_gateway::GatewayClients;
 use crate::pki::{Peers, Sealer};
 use crate::raft::{Node, Proposal, ProposeError, ReadError};
 use crate::replica::{Pressure, Replica, now};
 use forward::Forwarder;
 use outage::OutageTracker;
 use shared_reads::SharedReads;
-use view_cache::{ViewCache, decrypted};
+use view_cache::ViewCache;
 
 /// Providers advertised in the region document: those of resources, and those that have none.
 static ADVERTISED_PROVIDERS: LazyLock<Vec<&str>> = LazyLock::new(|| {
@@ -104,6 +104,7 @@ struct Inner {
     forwarder: Forwarder,
     sealer: Arc<Sealer>,
     pressure: tokio::sync::watch::Receiver<Pressure>,
+    gateways: GatewayClients,
     settings: Settings,
     observed: Observations,
     lists: list::ListState,
@@ -155,6 +156,7 @@ impl Service {
                 node,
                 replica,
                 forwarder,
+                gateways: GatewayClients::new(sealer.clone()),
                 sealer,
                 pressure,
                 settings,
@@ -181,6 +183,7 @@ impl Service {
     /// A refusal by the model, a missing permission, or a fault that indicates whether a retry helps.
     pub async fn call(&self, mut request: Request) -> Result<Reply, ServiceError> {
         self.check_outage()?;
+        self.check_account_deletion(&request).await?;
         let deadline = Instant::now() + CALL_TIMEOUT;
         if !request.call.is_write() {
             self.catch_up(deadline).await?;
@@ -307,8 +310,13 @@ impl Service {
             Call::Get { urn } => {
                 let object = state.get_visible(urn).ok_or_else(|| ServiceError::not_found(urn))?;
                 let show = self.presentation("GET", operator);
-                let tenant = request.tenant();
-                let view = self.inner.views.render(state, object, tenant, show, &self.inner.sealer)?;
+                let view = match object.urn.kind() {
+                    // The cache must not hold a view with a secret key.
+                    Kind::ObjectStorageAccount => self.render_for(request, state, object, show)?,
+                    _ => {
+                        self.inner.views.render(state, object, request.tenant(), show, &self.inner.sealer)?
+                    }
+                };
                 Ok(Reply::Resource { created: false, view })
             }
             Call::Explain { urn } => {
@@ -426,10 +434,7 @@ impl Service {
                 let state = self.inner.replica.state();
                 let show = self.presentation("PUT", operator);
                 // As this PUT left it; explanations look at the State as it is now.
-                let opened = decrypted(&self.inner.sealer, object)?;
-                let requested_urn = object.urn.with_tenant(request.tenant());
-                let view = view_in(&state, &opened, &requested_urn, show, view_context(&state, object, show));
-                let view = Json::of(&view)?;
+                let view = self.render_for(request, &state, object, show)?;
                 Ok(Reply::Resource { created: *created, view })
             }
             // The batch of a guarded update does not return its resource.

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use rempart_api::{Kind, Urn};
-use rempart_model::{Object, State, VerbSet};
+use rempart_model::{Object, State, VerbSet, ViewOptions, view_context, view_in};
 use tokio::time::{Instant, timeout_at};
 
 use super::authorise::Caller;
 use super::call::{Reply, Request};
 use super::error::{Fault, ServiceError};
+use super::view_cache::{Json, decrypted};
 use super::{CALL_TIMEOUT, Inner, Service};
 use crate::raft::Ballot;
 
@@ -85,6 +86,21 @@ impl Service {
         let state =
             self.sync_as(caller, |state| state.is_allowed(&caller.subject, urn, VerbSet::GET)).await?;
         state.get(urn).cloned().ok_or_else(|| ServiceError::not_found(urn))
+    }
+
+    /// Renders one resource for the caller of `request`, with the secrets that this caller may see.
+    pub(super) fn render_for(
+        &self,
+        request: &Request,
+        state: &State,
+        object: &Object,
+        show: ViewOptions<'_>,
+    ) -> Result<Json, ServiceError> {
+        let mut context = view_context(state, object, show);
+        context.reveal_secret_key(self.secret_key_for(state, &request.caller, object));
+        let (opened, requested_urn) =
+            (decrypted(&self.inner.sealer, object)?, object.urn.with_tenant(request.tenant()));
+        Json::of(&view_in(state, &opened, &requested_urn, show, context))
     }
 
     /// Returns a State with all acknowledged writes, if the caller's credential is valid in it and `may` holds.

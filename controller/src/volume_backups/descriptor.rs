@@ -141,7 +141,7 @@ impl<'a> BackupDescriptor<'a> {
         let target = self.state.get(&self.detail.target_urn());
         let target = target.ok_or_else(|| Status::not_found("the backup target was deleted"))?;
         Ok(wire::Vault {
-            place: Some(location(self.sealer, target)?),
+            place: Some(location(self.state, self.sealer, target)?),
             workspace_uid: self.workspace.to_string(),
             volume_uid: disk.volume_uid.to_string(),
             recipient: keys.recipient.0.to_vec(),
@@ -160,20 +160,35 @@ pub(super) fn probe(state: &State, sealer: &Sealer, target: &Object) -> Result<w
     Ok(wire::Probe {
         target_uid: target.uid.to_string(),
         version: target.resource_version,
-        place: Some(location(sealer, target)?),
+        place: Some(location(state, sealer, target)?),
         scan: needs_scan(state, target),
         workspace_uid: workspace.map(|workspace| workspace.uid.to_string()).unwrap_or_default(),
     })
 }
 
-fn location(sealer: &Sealer, target: &Object) -> Result<wire::Place, Status> {
+fn location(state: &State, sealer: &Sealer, target: &Object) -> Result<wire::Place, Status> {
     let clear = sealer.open(target).map_err(internal)?;
     let spec = match &clear.spec {
         Spec::BackupTarget(spec) => (**spec).clone(),
         Spec::BackupBucket(spec) => spec.target(),
         _ => return Err(internal("not a backup target")),
     };
+    // The operator vouches for exactly this URL, with its port.
+    let is_same =
+        |own: &str, other: &str| own.trim_end_matches('/').eq_ignore_ascii_case(other.trim_end_matches('/'));
+    let gateway = state
+        .object_gateway()
+        .filter(|(_, own)| spec.endpoint.as_ref().is_some_and(|url| is_same(&own.endpoint, url)));
+    let open = gateway
+        .iter()
+        .filter_map(|(gateway, _)| gateway.gateway_report())
+        .flat_map(|report| &report.open_endpoints);
     Ok(wire::Place {
+        ca_certificate: gateway
+            .and_then(|(_, own)| own.ca_certificate.as_deref())
+            .map(rempart_model::normalise_pem)
+            .unwrap_or_default(),
+        gateway_addresses: open.map(|address| address.ip().to_string()).collect(),
         place: spec.place,
         endpoint: spec.endpoint.unwrap_or_default(),
         region: spec.region.unwrap_or_default(),

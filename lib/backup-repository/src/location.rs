@@ -35,6 +35,8 @@ pub struct Bucket {
     pub region: String,
     /// The credentials for all requests.
     pub credentials: Credentials,
+    /// The private certificate authority of the endpoint in PEM, to trust instead of those of the system.
+    pub authority: Option<String>,
 }
 
 /// S3 credentials. The `Debug` output omits the secret.
@@ -135,6 +137,7 @@ impl Location {
         }
         let credentials = credentials.map_or_else(|| Credentials::new("", ""), Ok)?;
         Ok(Location::Bucket(Bucket {
+            authority: None,
             name: name.to_owned(),
             prefix: prefix.trim_matches('/').to_owned(),
             endpoint: endpoint.map(|url| url.trim_end_matches('/').to_owned()),

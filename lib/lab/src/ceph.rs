@@ -6,6 +6,7 @@ use std::process::Command;
 use anyhow::Context as _;
 use rempart_ceph::{CephError, CephPool, ConnectArguments};
 use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
 
 use crate::files::repository;
 use crate::forwarder::in_namespace;
@@ -69,7 +70,36 @@ impl Ceph {
         self.on_network(|| rempart_ceph::connect(&self.connection("ceph", "rbd"), data_dir, host))
     }
 
-    /// Runs `ceph`, `rbd` or `rados` as the administrator, and returns its output.
+    /// Adds an object gateway, and returns its spec. The ports must be free on the cluster's address.
+    ///
+    /// A cluster in a network namespace is reached by the controllers through the same ports on loopback, which the caller forwards.
+    ///
+    /// # Errors
+    /// If it does not start; the error includes the script's output.
+    pub fn start_gateway(&self, port: u16, admin_port: u16) -> anyhow::Result<Value> {
+        let ports = [port, admin_port].map(|port| port.to_string());
+        let user = checked(
+            self.on_network(|| script("gateway", &self.dir).args(ports).output())?,
+            "scripts/ceph gateway",
+        )?;
+        let key = serde_json::from_str::<Value>(&user)?["keys"][0].take();
+        let config = std::fs::read_to_string(self.dir.join("ceph.conf"))?;
+        let address =
+            config.lines().find_map(|line| line.strip_prefix("public_addr = ")).context("no address")?;
+        let authority = std::fs::read_to_string(self.dir.join("gateway-ca.pem"))?;
+        let mut spec = json!({
+            "endpoint": format!("https://{address}:{port}"), "adminEndpoints": [format!("https://{address}:{admin_port}")],
+            "accessKeyId": key["access_key"], "secretAccessKey": key["secret_key"],
+            "caCertificate": authority, "adminCaCertificate": authority,
+        });
+        if self.namespace.is_some() {
+            spec["internalEndpoint"] = json!(format!("https://127.0.0.1:{port}"));
+            spec["adminEndpoints"] = json!([format!("https://127.0.0.1:{admin_port}")]);
+        }
+        Ok(spec)
+    }
+
+    /// Runs `ceph`, `rbd`, `rados` or `radosgw-admin` as the administrator, and returns its output.
     ///
     /// # Errors
     /// If the command fails.
@@ -80,7 +110,7 @@ impl Ceph {
         checked(output, &format!("{program} {}", arguments.join(" ")))
     }
 
-    /// Sends a signal to the daemon `mon`, `mgr` or `osd`.
+    /// Sends a signal to the daemon `mon`, `mgr`, `osd`, `rgw` or `rgw-admin`.
     ///
     /// # Errors
     /// If it is not running.

@@ -9,7 +9,8 @@ use std::mem::ManuallyDrop;
 use std::path::{Path, PathBuf};
 
 use crate::ceph::Ceph;
-use crate::external_network::{create_bridged_namespace, ip, remove_namespace};
+use crate::external_network::{ExternalNetwork, create_bridged_namespace, ip, remove_namespace};
+use crate::forwarder::{Forwarder, in_namespace};
 
 /// The storage network, as a network namespace. Removed on drop.
 pub struct StorageNetwork {
@@ -69,6 +70,26 @@ impl StorageNetwork {
         ip(&host, &format!("addr add {}/24 dev storage", Self::host_address(number)))?;
         ip(&host, "link set storage up")?;
         ip(&own, &format!("link set host{number} master lan up")).map(drop)
+    }
+
+    /// Routes between this network and the external one, as a site's router would. Guests are then kept out only by their hosts.
+    ///
+    /// # Errors
+    /// If the kernel refuses an operation.
+    pub fn route_to(&self, external: &ExternalNetwork) -> anyhow::Result<()> {
+        const ROUTER: u8 = 200;
+        self.plug_in(ROUTER, external.namespace())?;
+        in_namespace(external.namespace(), || std::fs::write("/proc/sys/net/ipv4/ip_forward", "1"))??;
+        ip(&self.namespace.display(), &format!("route add default via {}", Self::host_address(ROUTER)))
+            .map(drop)
+    }
+
+    /// Forwards one of the caller's loopback ports to the same port of Ceph's daemons, until the process exits.
+    ///
+    /// # Errors
+    /// If the port cannot be bound.
+    pub fn forward_port(&self, port: u16) -> std::io::Result<()> {
+        Forwarder::default().forward_into(&self.namespace, port)
     }
 
     /// Enables or disables the bridge's port for a host.

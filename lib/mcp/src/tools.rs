@@ -176,15 +176,18 @@ fn tool(name: &str, description: &str, properties: &Value, required: &[&str], hi
     json!({ "name": name, "description": description, "inputSchema": schema, "annotations": hints })
 }
 
-/// Removes the message ids from a resource, an explanation or a trace. They would only repeat its texts in the assistant's context.
-pub fn without_message_ids(mut response: Value) -> Value {
+/// Removes the message ids from a response, which only repeat its texts, and the secret key of an S3 account, which must not reach the
+/// model's provider.
+pub fn for_language_model(mut response: Value) -> Value {
     let Value::Object(members) = &mut response else { return response };
-    members.retain(|name, _| !["blockedId", "messageId", "waitsForId", "nextId"].contains(&name.as_str()));
+    members.retain(|name, _| {
+        !["blockedId", "messageId", "waitsForId", "nextId", "secretKey"].contains(&name.as_str())
+    });
     for (name, value) in members {
         match (name.as_str(), value) {
-            ("status" | "step" | "drain" | "failover", value) => *value = without_message_ids(value.take()),
+            ("status" | "step" | "drain" | "failover", value) => *value = for_language_model(value.take()),
             ("steps" | "remaining" | "routes" | "rules" | "conditions", Value::Array(steps)) => {
-                steps.iter_mut().for_each(|step| *step = without_message_ids(step.take()))
+                steps.iter_mut().for_each(|step| *step = for_language_model(step.take()))
             }
             _ => {}
         }
@@ -197,7 +200,7 @@ fn message_ids_are_removed_but_labels_of_that_name_are_kept() {
     let id = serde_json::json!({"messageId": "x"});
     let response = serde_json::json!({"labels": id, "status": id, "steps": [id], "step": {"nextId": 1}});
     assert_eq!(
-        without_message_ids(response),
+        for_language_model(response),
         serde_json::json!({"labels": id, "status": {}, "steps": [{}], "step": {}})
     );
 }

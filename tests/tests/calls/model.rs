@@ -19,7 +19,7 @@ use crate::calls::callers::{KEY, OPERATOR, SERVICE_ACCOUNT, Token};
 use crate::calls::plan::{Call, Operation};
 
 /// Providers of the region document.
-const ADVERTISED: [&str; 25] = [
+const ADVERTISED: [&str; 26] = [
     "seca.region",
     "seca.authorization",
     "seca.workspace",
@@ -35,6 +35,7 @@ const ADVERTISED: [&str; 25] = [
     "seca.loadbalancer",
     "rempart.network",
     "seca.natgateway",
+    "seca.objectstorage",
     "rempart.assistant",
     "rempart.cluster",
     "rempart.console",
@@ -315,6 +316,7 @@ impl Model {
             | Kind::TokenRevocation
             | Kind::AddressPool
             | Kind::ProviderNetwork
+            | Kind::ObjectGateway
             | Kind::BackupTarget => operates,
             Kind::Tenant => operates || (verbs == VerbSet::GET && holds),
             _ if urn.tenant() == "public" => operates || (reads && is_catalogue),

@@ -80,9 +80,11 @@ pub(crate) fn next(rng: &mut SeededRng, state: &State, key: &str) -> Call {
     Call { caller, urn, operation, version }
 }
 
-/// Returns calls that random ones rarely amount to: the lives of a NAT gateway and a load balancer with all that they need, and an outsider's success.
+/// Returns calls that random ones rarely amount to: the lives of an S3 account, a NAT gateway and a load balancer with all that they
+/// need, an outsider's success, a drain and a list of roles.
 pub(crate) fn rare_calls() -> Vec<Call> {
     let prerequisites = [
+        (Kind::ObjectGateway, super::spec::unreachable_gateway()),
         (Kind::AddressPool, json!({ "blocks": ["198.51.100.8/32"] })),
         (Kind::PublicIp, json!({ "version": "IPv4" })),
         (Kind::Network, json!({ "cidr": { "ipv4": "10.0.0.0/16" }, "skuRef": "n1k" })),
@@ -94,6 +96,7 @@ pub(crate) fn rare_calls() -> Vec<Call> {
         (Kind::Nic, json!({ "subnetRef": "networks/x/subnets/x" })),
     ];
     let services = [
+        (Kind::ObjectStorageAccount, json!({})),
         (Kind::NatGateway, json!({ "nicRef": "x", "publicIpRef": "x", "zone": "a" })),
         (
             Kind::LoadBalancer,
@@ -101,7 +104,11 @@ pub(crate) fn rare_calls() -> Vec<Call> {
         ),
     ];
     let call = |kind: Kind, operation| Call {
-        caller: if kind == Kind::AddressPool { OPERATOR } else { OWNER },
+        caller: if matches!(kind, Kind::AddressPool | Kind::ObjectGateway | Kind::Host) {
+            OPERATOR
+        } else {
+            OWNER
+        },
         urn: Urn::in_network(kind, "acme", "w", "x", "x").sibling(kind, "x"),
         operation,
         version: None,
@@ -117,12 +124,20 @@ pub(crate) fn rare_calls() -> Vec<Call> {
         operation: Operation::Get,
         version: None,
     });
-    prerequisites.iter().map(put).chain(lives).chain(teardown).chain(regions).collect()
+    let others = [
+        put(&(Kind::Host, json!({ "zone": "a" }))),
+        call(Kind::Host, Operation::Action("drain")),
+        call(Kind::Host, Operation::Delete),
+        call(Kind::Role, Operation::List { limit: 1000, labels: "" }),
+    ];
+    prerequisites.iter().map(put).chain(lives).chain(teardown).chain(regions).chain(others).collect()
 }
 
 /// Returns the final calls: rewrites every resource unchanged, deletes it (dependents first), and then reads one name of each kind.
 pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
-    const ORDER: [Kind; 39] = [
+    const ORDER: [Kind; 41] = [
+        Kind::ObjectStorageAccount,
+        Kind::ObjectGateway,
         Kind::ModelEndpoint,
         Kind::LoadBalancer,
         Kind::NatGateway,
@@ -204,7 +219,8 @@ fn unusual_operation(rng: &mut SeededRng) -> Operation {
 
 /// Picks a kind, favouring those with many dependencies and those that the caller is responsible for.
 fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
-    const OPERATOR_KINDS: [(usize, Kind); 14] = [
+    const OPERATOR_KINDS: [(usize, Kind); 15] = [
+        (1, Kind::ObjectGateway),
         (3, Kind::Host),
         (3, Kind::Tenant),
         (2, Kind::AddressPool),
@@ -220,7 +236,8 @@ fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
         (2, Kind::NetworkSku),
         (1, Kind::Image),
     ];
-    const TENANT_KINDS: [(usize, Kind); 29] = [
+    const TENANT_KINDS: [(usize, Kind); 30] = [
+        (2, Kind::ObjectStorageAccount),
         (2, Kind::Role),
         (4, Kind::RoleAssignment),
         (3, Kind::Workspace),
@@ -282,7 +299,9 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         Kind::Tenant => &["acme", "globex", "initech", "hooli"],
         Kind::Host => &["h1", "h2"],
         Kind::ServiceAccount => &["robot", "spare"],
-        Kind::SshKey | Kind::NotificationChannel => &["ada"],
+        Kind::SshKey | Kind::NotificationChannel | Kind::ObjectGateway | Kind::ObjectStorageAccount => {
+            &["ada"]
+        }
         Kind::Session => unreachable!("it has no generic routes"),
         Kind::TokenRevocation | Kind::User => &["one", "two"],
         Kind::AddressPool => &["a1", "a2"],

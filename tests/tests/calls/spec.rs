@@ -71,6 +71,8 @@ pub(crate) fn generate(rng: &mut SeededRng, urn: &Urn, key: &str) -> Value {
         Kind::BackupBucket => {
             json!({ "place": "s3://mine", "endpoint": "https://s3.example", "accessKeyId": "a", "secretAccessKey": "b" })
         }
+        Kind::ObjectGateway => unreachable_gateway(),
+        Kind::ObjectStorageAccount => json!({ "quotaGB": rng.below(9) }),
         Kind::BackupTarget => json!({ "place": rng.pick(&["/mnt/a", "/mnt/a", "/mnt/b", "backups"]) }),
         Kind::PriceList => {
             let price = json!({ "item": "instance", "monthly": rng.pick(&["4.50", "4.50", "0", "4,50"]) });
@@ -89,6 +91,11 @@ pub(crate) fn generate(rng: &mut SeededRng, urn: &Urn, key: &str) -> Value {
         Kind::Instance => instance(rng),
         _ => network(rng, urn.kind()),
     }
+}
+
+/// Returns the spec of a gateway that never answers, so that no account changes in the background.
+pub(crate) fn unreachable_gateway() -> Value {
+    json!({ "endpoint": "http://127.0.0.1:1", "adminEndpoints": ["http://127.0.0.1:2"], "accessKeyId": "a", "secretAccessKey": "b" })
 }
 
 /// Generates a tenant spec. `acme` and `globex` always keep their owner, so that the run can continue.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use rempart_api::Kind;
 use rempart_api::{Problem, ResourceList};
 use rempart_tests::Cluster;
 use serde_json::{Value, json};
@@ -185,6 +186,10 @@ fn normalise(value: &Value) -> Value {
                     value.is_string() && (key.ends_with("At") || key.ends_with("Since") || key == "since");
                 let normalised = match key.as_str() {
                     _ if moment => json!("a moment"),
+                    // The keys are random, and the leader finds the gateway unavailable at some time in the background.
+                    "status" if members.get("metadata").is_some_and(is_object_storage) => {
+                        value["state"].clone()
+                    }
                     "macAddress" => json!("a MAC address"),
                     "serial" => json!("a serial"),
                     _ => normalise(value),
@@ -195,6 +200,10 @@ fn normalise(value: &Value) -> Value {
         }
         other => other.clone(),
     }
+}
+
+fn is_object_storage(metadata: &Value) -> bool {
+    [Kind::ObjectGateway, Kind::ObjectStorageAccount].iter().any(|kind| metadata["kind"] == kind.info().name)
 }
 
 /// Masks the name of the role assignment created with a workspace, which depends on the workspace's incarnation.

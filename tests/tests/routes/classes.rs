@@ -166,6 +166,21 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ("seca.loadbalancer", true, "network-load-balancers", "")
         | ("seca.natgateway", true, "internet-nat-gateway-instances", "")
         | ("rempart.network", true, "certificates", "") => AccessClass::WorkspaceResource,
+        ("seca.objectstorage", true, "accounts", "") | ("rempart.workflow", true, "accounts", "/purge") => {
+            AccessClass::WorkspaceResource
+        }
+        ("rempart.objectstorage", true, "accounts", "{account}/buckets") if operation.method == "get" => {
+            AccessClass::WorkspaceResource
+        }
+        (
+            "rempart.objectstorage",
+            true,
+            "accounts",
+            "{account}/buckets" | "{account}/buckets/{bucket}" | "{account}/client-settings",
+        )
+        | ("rempart.workflow", true, "accounts", "/rotate-access-key" | "/revoke-access-key") => {
+            AccessClass::Power
+        }
         ("rempart.inference", true, "model-endpoints", "") => AccessClass::WorkspaceResource,
         ("rempart.workflow", false, "workspaces", "/delete") => AccessClass::Workspace,
         (
@@ -195,7 +210,7 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         (
             "rempart.catalogue",
             false,
-            "address-pools" | "backup-targets" | "provider-networks" | "regions",
+            "address-pools" | "backup-targets" | "object-gateways" | "provider-networks" | "regions",
             "",
         ) => AccessClass::Operators,
         (_, false, "tenants", "public/skus/{name}") => AccessClass::Operators,

@@ -186,6 +186,11 @@ fn sample_resources() -> Vec<(Urn, Value)> {
         (Urn::global(Kind::User, ITEM), json!({})),
         (Urn::global(Kind::TokenRevocation, ITEM), json!({ "subject": "zed" })),
         (tenant(Kind::Workspace, "ws"), json!({})),
+        (
+            Urn::global(Kind::ObjectGateway, ITEM),
+            json!({ "endpoint": "http://127.0.0.1:1", "adminEndpoints": ["http://127.0.0.1:2"], "accessKeyId": "a", "secretAccessKey": "b" }),
+        ),
+        (in_workspace(Kind::ObjectStorageAccount), json!({})),
         (tenant(Kind::WorkspaceQuota, "ws"), json!({ "quota": {} })),
         (tenant(Kind::Budget, ITEM), json!({ "amount": 100, "currency": "EUR" })),
         (
@@ -249,6 +254,8 @@ pub(crate) fn fill_path(path: &str, params: &PathParams) -> String {
         .replace("{workspace}", params.workspace)
         .replace("{network}", params.network)
         .replace("{instance}", instance)
+        .replace("{account}", instance)
+        .replace("{bucket}", "photos")
         .replace("{kind}", "serial")
         .replace("{code}", "00000-00000")
         .replace("{month}", "current")

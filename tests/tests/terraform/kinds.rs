@@ -88,7 +88,7 @@ async fn every_kind_is_imported_and_its_drift_detected() {
             // Only for directories.
             Kind::BackupTarget => &["same_disk"],
             // Never shown.
-            Kind::BackupBucket => &["secret_access_key"],
+            Kind::BackupBucket | Kind::ObjectGateway => &["secret_access_key"],
             // Only for uploads, which the sample is not.
             Kind::Certificate => &["certificate", "private_key"],
             // With ports or without.

@@ -89,6 +89,15 @@ pub(crate) fn samples() -> Vec<Sample> {
             }),
         ),
         sample(
+            Urn::global(Kind::ObjectGateway, "item"),
+            json!({ "endpoint": "http://127.0.0.1:1", "adminEndpoints": ["http://127.0.0.1:2"], "accessKeyId": "a", "secretAccessKey": "s" }),
+            json!({
+                "endpoint": "https://127.0.0.1:3", "internalEndpoint": "https://127.0.0.1:4", "adminEndpoints": ["https://127.0.0.1:5"],
+                "accessKeyId": "b", "secretAccessKey": "s", "region": "eu-1", "caCertificate": authority, "adminCaCertificate": authority,
+                "separateCeph": true,
+            }),
+        ),
+        sample(
             Urn::global(Kind::TokenRevocation, "item"),
             json!({ "subject": "zed" }),
             json!({ "subject": "zoe" }),
@@ -101,10 +110,14 @@ pub(crate) fn samples() -> Vec<Sample> {
         sample(
             Urn::global(Kind::Tenant, "globex"),
             json!({ "owners": ["bob"] }),
-            json!({ "owners": ["carol"], "quota": quota, "subjects": ["dave"], "suspended": true }),
+            json!({ "owners": ["carol"], "quota": quota, "extendedQuota": { "objectStorageGB": 90 }, "subjects": ["dave"], "suspended": true }),
         ),
         sample(tenant(Kind::Workspace, "w"), json!({}), json!({})),
-        sample(tenant(Kind::WorkspaceQuota, "w"), json!({}), json!({ "quota": quota })),
+        sample(
+            tenant(Kind::WorkspaceQuota, "w"),
+            json!({}),
+            json!({ "quota": quota, "extendedQuota": { "objectStorageGB": 90 } }),
+        ),
         sample(
             tenant(Kind::Budget, "item"),
             json!({ "amount": 100, "currency": "EUR" }),
@@ -271,6 +284,11 @@ pub(crate) fn samples() -> Vec<Sample> {
                 "nicRef": "front", "securityGroupRef": "item", "frontendPort": 1, "backendPort": 1,
                 "frontends": [{ "port": 53, "protocol": "both", "target": { "members": ["other"], "port": 5353 } }, routed],
             }),
+        ),
+        sample(
+            in_workspace(Kind::ObjectStorageAccount, "item"),
+            json!({ "quotaGB": 1, "maxBuckets": 1 }),
+            json!({ "quotaGB": 2, "maxBuckets": 2 }),
         ),
         sample(
             in_workspace(Kind::BackupBucket, "item"),

@@ -181,7 +181,7 @@ const MODULES: &[(&str, &[&str])] = &[
     ("statements", &["replica", "service", "store"]),
     ("backup", &["service", "blob", "pki", "store", "raft", "replica"]),
     ("console", &["service", "fleet", "pki", "raft", "replica", "auth"]),
-    ("service", &["raft", "replica", "auth", "pki"]),
+    ("service", &["raft", "replica", "auth", "pki", "object_gateway"]),
     ("blob", &["pki", "service", "raft", "replica", "auth"]),
     ("raft", &[]),
     ("store", &[]),
@@ -197,6 +197,8 @@ const MODULES: &[(&str, &[&str])] = &[
     ("decompressor", &[]),
     ("image_downloads", &["blob", "decompressor", "distributions", "download", "raft", "replica"]),
     ("pacing", &[]),
+    ("object_gateway", &["pki"]),
+    ("object_accounts", &["object_gateway", "pacing", "raft", "replica"]),
     ("rate_limit", &[]),
     ("notifications", &["pacing", "pki", "raft", "rate_limit", "replica"]),
     ("certificate_orders", &["auth", "fleet", "pacing", "pki", "raft", "rate_limit", "replica"]),
@@ -270,11 +272,13 @@ fn top_level<'a>(path: &'a CodePath, current: &[String]) -> Option<&'a str> {
     path.segments.get(at).map(String::as_str)
 }
 
-/// Each library with the only path that may use it and the only manifest that may depend on it.
+/// Each library with a path that may use it and a manifest that may depend on it. Each row is for one purpose.
 const ADAPTERS: &[(&str, &str, &str)] = &[
     ("openraft", "controller/src/raft/", "controller/Cargo.toml"),
     ("sqlx", "controller/src/store/", "controller/Cargo.toml"),
     ("object_store", "lib/backup-repository/src/store/bucket", "lib/backup-repository/Cargo.toml"),
+    // Only its signer, for the admin API.
+    ("object_store", "controller/src/object_gateway/endpoint", "controller/Cargo.toml"),
     ("calamine", "lib/dependence-report/src/read/workbook", "lib/dependence-report/Cargo.toml"),
     ("parquet", "lib/dependence-report/", "lib/dependence-report/Cargo.toml"),
     ("jiff", "controller/model/src/storage/backups/schedule/", "controller/model/Cargo.toml"),
@@ -294,7 +298,9 @@ const WHY_ADAPTERS: &str =
 pub(crate) fn behind_adapters(tree: &SourceTree) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (library, home, manifest) in ADAPTERS {
-        for file in tree.rust().filter(|file| !file.path.starts_with(home) && file.code.contains(library)) {
+        let rows = || ADAPTERS.iter().filter(|(other, ..)| other == library);
+        let is_home = |file: &SourceFile| rows().any(|(_, home, _)| file.path.starts_with(home));
+        for file in tree.rust().filter(|file| !is_home(file) && file.code.contains(library)) {
             let uses_library =
                 |path: &CodePath| path.first() == *library && (path.imported || path.segments.len() > 1);
             if let Some(path) = rust::paths(&file.code).into_iter().find(uses_library) {
@@ -307,7 +313,9 @@ pub(crate) fn behind_adapters(tree: &SourceTree) -> Vec<Finding> {
                 ));
             }
         }
-        for file in manifests::members(tree).filter(|file| file.path != *manifest) {
+        for file in
+            manifests::members(tree).filter(|file| rows().all(|(.., manifest)| file.path != *manifest))
+        {
             for dependency in manifests::dependencies(file) {
                 if dependency.name.replace('-', "_") == *library {
                     let message = format!("only {manifest} may depend on {library}");

@@ -21,13 +21,18 @@ const FOREIGN_KINDS: Exceptions = &[
         "core",
         "ModelEndpoint Network NetworkSku Nic PublicIp Role RoleAssignment RouteTable Session Snapshot StorageSku",
     ),
-    ("core", "NatGateway ProviderNetwork Subnet TokenRevocation User WorkspaceQuota"),
+    (
+        "core",
+        "NatGateway ObjectGateway ObjectStorageAccount ProviderNetwork Subnet TokenRevocation User WorkspaceQuota",
+    ),
     // SKUs can have a price, the variants of some items can be checked, and budgets exempt the snapshots of exports.
     ("billing", "Backup BackupTarget InstanceSku PublicIp Snapshot StorageSku"),
     // A workspace contains networks.
     ("iam", "Network"),
     // Endpoints answer the challenges of their certificates.
     ("network", "ModelEndpoint"),
+    // Guests can reach the object gateway.
+    ("network", "ObjectGateway"),
     // A backup records the network of its instance.
     ("storage", "InternetGateway Nic PublicIp RouteTable SecurityGroup"),
     // Workflows create, restore or delete these with an instance.
@@ -41,6 +46,8 @@ const FOREIGN_KINDS: Exceptions = &[
     // Released checks and effects whose order is frozen, and the commands for members.
     ("apply", "Backup BackupBucket BackupTarget InstanceSku Model NetworkSku Role RoleAssignment Snapshot"),
     ("apply", "StorageSku Subnet User"),
+    // Accounts that wait for a lost gateway end with it.
+    ("apply", "ObjectGateway"),
     // These combine the features.
     ("alerts", "BackupSchedule Budget Certificate NotificationChannel"),
     ("audit", "Nic PublicIp SecurityGroup"),

@@ -18,6 +18,14 @@ pub(super) fn enable(kind: &str, id: &str) -> Result<String, CephError> {
     Ok(unit)
 }
 
+/// Stops the daemon `ceph-KIND@ID`, if it runs.
+pub(super) fn stop(kind: &str, id: &str) -> Result<(), CephError> {
+    ToolCall::new("systemctl", &["stop", &format!("ceph-{kind}@{id}.service")])
+        .timeout(START_TIMEOUT)
+        .run()
+        .map(drop)
+}
+
 /// Returns whether systemd has given up restarting a unit.
 pub(super) fn has_failed(unit: &str) -> bool {
     ToolCall::new("systemctl", &["is-failed", "--quiet", unit]).run().is_ok()

@@ -1,6 +1,7 @@
 //! Follows `docs/operating/ceph.md` on three servers with Debian's Ceph units: the set-up, a power cut, and the replacement of a
 //! disk and of a server. An image written at the start must stay readable.
 
+mod gateway;
 mod servers;
 
 use servers::{Rack, Server};

@@ -47,6 +47,7 @@ own_verbs! {
     Backup: backup,
     BackupSchedule: backup_schedule,
     Budget: budget,
+    ObjectStorageAccount: s3.visible_alias("s3").about("Manage S3 accounts, their keys and their buckets"),
     NotificationChannel: channel.visible_alias("notification-channel"),
     Nic: nic.about("Manage network interfaces"),
     NatGateway: nat_gateway.visible_alias("nat"),

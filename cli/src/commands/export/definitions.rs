@@ -199,7 +199,7 @@ fn reference(resource: &str, fields: &Map<String, Value>, from: &Urn) -> Value {
     Value::Object(fields.clone())
 }
 
-/// Lists snapshots, backups and model endpoints in the manifest as not exported.
+/// Lists snapshots, backups, model endpoints and S3 accounts in the manifest as not exported.
 pub(super) async fn record_unexported(
     session: &Session<'_>,
     workspace: &Urn,
@@ -215,6 +215,11 @@ pub(super) async fn record_unexported(
             "it remains on its backup target, where rempart-restore can read it without a cluster (docs/using/backups.md)",
         ),
         (Kind::ModelEndpoint, "it stores none of your data; create it again with rempart model serve"),
+        (
+            Kind::ObjectStorageAccount,
+            "an export contains no objects; to copy them, add the remote that rempart s3 settings NAME --for rclone prints to \
+             rclone's configuration, and run: rclone copy NAME: DIRECTORY",
+        ),
     ] {
         let collection = Urn::in_workspace(kind, workspace.tenant(), workspace.name(), "");
         for view in readable(session, &collection, manifest).await?.unwrap_or_default() {

@@ -96,6 +96,9 @@ impl Tx {
         if matches!(delete.urn.kind(), Kind::BackupTarget | Kind::BackupBucket) {
             self.abandon_target(&delete.urn);
         }
+        if delete.urn.kind() == Kind::ObjectGateway {
+            self.forget_accounts();
+        }
         Ok(Answer::Accepted)
     }
 

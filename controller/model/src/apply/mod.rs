@@ -221,6 +221,7 @@ impl Tx {
             Command::Member(command) => self.change_tenant_members(command),
             Command::Billing(command) => self.billing(command),
             Command::Notification(command) => self.update_channel(command),
+            Command::ObjectStorage(command) => self.record_gateway_work(command),
             Command::Audit(command) => self.record_audit(command),
             Command::Place(place) => self.place(place),
             Command::HostSeen(seen) => self.host_seen(seen),

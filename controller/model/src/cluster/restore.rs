@@ -20,6 +20,7 @@ use crate::core::state::State;
 use crate::core::state::restore::{EPOCHS_PER_INCARNATION, LocationConflict, RestoreState, base};
 use crate::core::version::ClusterVersion;
 use crate::storage::backups::targets::invalidate;
+use crate::storage::object_storage::distrust_account;
 
 /// Maximum number of conflicts, and of unknown objects, that are recorded individually.
 pub(crate) const MAX_LISTED: usize = 100;
@@ -53,6 +54,7 @@ impl State {
             end_migration(&mut object, clock);
             forget_host(&mut object, restored_at);
             invalidate(&mut object, clock);
+            distrust_account(&mut object);
             object
         };
         let answers = self.answers().map(|(id, index, recorded)| (id, index, recorded.clone()));

@@ -12,6 +12,7 @@ pub(crate) mod members;
 mod migration;
 pub(crate) mod network;
 mod notifications;
+mod object_storage;
 mod orphans;
 mod replicas;
 mod reports;
@@ -37,6 +38,7 @@ pub use billing::BillingCommand;
 pub use failover::{FailoverCommand, FailoverStep};
 pub use migration::{MigrationCommand, MigrationEvent, MigrationReport};
 pub use notifications::{NotificationCommand, NotificationStep};
+pub use object_storage::{ObjectStorageCommand, ObjectStorageEvent};
 pub use orphans::{AdoptCommand, OrphanAction, OrphanCommand, ReleaseCommand};
 pub use replicas::{AgreedDigest, DigestCommand, UpgradeCommand};
 pub use reports::{
@@ -130,6 +132,8 @@ pub enum Command {
     Billing(BillingCommand),
     /// Raise the alerts of a notification channel, or record a delivery.
     Notification(Box<NotificationCommand>),
+    /// Record a result of the leader's work at the object gateway.
+    ObjectStorage(Box<ObjectStorageCommand>),
     /// Record refused requests, a checkpoint of the audit trail, or the progress of its stream.
     Audit(Box<AuditCommand>),
 }

@@ -12,6 +12,7 @@ mod layout;
 mod metering;
 mod migration;
 mod network_services;
+mod object_storage;
 mod service;
 mod session;
 mod settings;
@@ -55,6 +56,7 @@ pub use network_services::{
     BalancerDetail, CertificateDetail, IssuedCertificate, NatGatewayDetail, OrderChallenges, OrderFailure,
     ProxyState, RetainedCertificate, ServedCertificate,
 };
+pub use object_storage::{AccountDetail, GatewayReport};
 pub use service::{ServiceDetail, ServiceReport, ServiceState};
 pub use session::{Proof, SessionDetail};
 pub use settings::{InstanceSettings, InternetAccess, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp};
@@ -309,6 +311,10 @@ pub enum Detail {
     Endpoint(Box<EndpointRollout>),
     /// Detail of a notification channel.
     Channel(Box<ChannelDetail>),
+    /// Detail of the object gateway.
+    Gateway(Box<GatewayReport>),
+    /// Detail of an object storage account.
+    Account(Box<AccountDetail>),
 }
 
 impl Detail {

@@ -71,6 +71,8 @@ pub enum Step {
     UploadingModel,
     DownloadingImage,
     UploadingVolume,
+    UpdatingAccount,
+    RemovingAccount,
 }
 
 /// The party that must act for a step to end.
@@ -185,7 +187,7 @@ const MIGRATION: &[Kind] = &[Kind::Migration];
 const HOST: &[Kind] = &[Kind::Host];
 
 /// One row per step, in the order of [`Step`]. `docs/operating/deadlines.md` shows it.
-pub static STEPS: LazyLock<[StepInfo; 40]> = LazyLock::new(|| {
+pub static STEPS: LazyLock<[StepInfo; 42]> = LazyLock::new(|| {
     [
     row(Step::AwaitingHost, "awaiting-host", INSTANCE, Placement, 10 * MINUTE, Report).described(
         message!("wait.placement", "A host that can run the instance."),
@@ -404,6 +406,16 @@ pub static STEPS: LazyLock<[StepInfo; 40]> = LazyLock::new(|| {
         message!("wait.volume-upload", "The rest of the upload into the volume, and its verification."),
         message!("next.volume-upload", "The volume can then be used."),
         "Counts from the latest checkpoint, so that only an abandoned upload is overdue",
+    ),
+    row(Step::UpdatingAccount, "updating-account", &[Kind::ObjectStorageAccount], Controllers, 10 * MINUTE, Report).described(
+        message!("wait.gateway", "The change at the object storage service."),
+        message!("wait.gateway-next", "The account is then active."),
+        "A few calls to the object gateway, which are repeated every five seconds",
+    ),
+    row(Step::RemovingAccount, "removing-account", &[Kind::ObjectStorageAccount], StepOwner::Tenant, DAY, Report).described(
+        message!("wait.gateway-buckets", "Deletion of the account's buckets."),
+        message!("wait.gateway-buckets-next", "The account is deleted after its last bucket."),
+        "A purge of millions of objects takes hours",
     ),
 ]
 });

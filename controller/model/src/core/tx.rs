@@ -231,6 +231,7 @@ impl Tx {
     pub(crate) fn finish_deletion(&mut self, urn: &Urn) {
         let Some(object) = self.state.get(urn) else { return };
         let has_data = object.is_in_target()
+            || object.account_detail().is_some()
             || object.snapshot_volumes().iter().any(|member| member.state != SnapshotState::Gone);
         let used = has_data || self.state.child_count(urn) > 0 || self.state.referrers(urn).next().is_some();
         if !object.is_deleting() || used || self.state.managed_by(urn).next().is_some() {

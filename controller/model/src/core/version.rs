@@ -22,7 +22,7 @@
 //! | 3 | host disk usage in `Command::HostSeen`; `Command::Create`: a create-only PUT; `Command::Adopt`, and the orphan details that hosts report for it; networks that carry packets: their VNIs, the NICs in guests' hardware, and hosts' network settings; `Command::Instance`: instance actions in any state; hosts' guest hardware capabilities, and hardware upgrades; subjects of up to 288 characters; hot-unplug of volumes; `Command::Revert`, and snapshots; `Command::Backup`, and backups; encrypted volumes, and `Command::Unlock`; storage pools; browser sessions |
 //! | 4 | `Command::Batch`, owners and deletion protection; `Command::Migration`, and drains; `Command::Failover`, fences and BMCs; volume backup format 2, and calendar schedules; encrypted uploads; the identity of imported guests; `Command::HostAddresses`; default SKUs; the other constants below that are 4 |
 //! | 5 | `Command::Model`, the model catalogue and model endpoints; `Command::User`; `Command::Download`; `Command::Network`; load balancers, certificates and NAT gateways; GPUs; the other constants below that are 5 |
-//! | 6 | not released yet: `Command::Session`, `Command::Member`, `Command::Billing`, `Command::Notification`, `Command::Audit`; the constants below that are 6 |
+//! | 6 | not released yet: `Command::Session`, `Command::Member`, `Command::Billing`, `Command::Notification`, `Command::ObjectStorage`, `Command::Audit`; the constants below that are 6 |
 //!
 //! Versions 1 and 2 were released in `be371ab`, 3 in `7a0139e`, 4 in `d22dd728`, and 5 in `cbd8cd2c`. Their entries and meanings are
 //! frozen.
@@ -241,6 +241,8 @@ impl ClusterVersion {
     pub const WITH_METERING: ClusterVersion = ClusterVersion(6);
     /// The first version that has notification channels.
     pub const WITH_NOTIFICATIONS: ClusterVersion = ClusterVersion(6);
+    /// The first version that has the object gateway and its accounts.
+    pub const WITH_OBJECT_STORAGE: ClusterVersion = ClusterVersion(6);
     /// The first version whose audit trail has refused requests and checkpoints, and can be streamed.
     pub const WITH_AUDIT_TREE: ClusterVersion = ClusterVersion(6);
 
@@ -308,6 +310,9 @@ impl Command {
                     BatchStep::ConfirmAddress(_) | BatchStep::SendTest(_) => {
                         Some(ClusterVersion::WITH_NOTIFICATIONS)
                     }
+                    BatchStep::AddAccessKey { .. }
+                    | BatchStep::RevokeAccessKey { .. }
+                    | BatchStep::Purge(_) => Some(ClusterVersion::WITH_OBJECT_STORAGE),
                     BatchStep::RollBack { .. } => Some(ClusterVersion::WITH_RESTORES_IN_PLACE),
                     BatchStep::Put(put) | BatchStep::Create { put, .. } => Some(put.spec.since()),
                     BatchStep::Delete(_)
@@ -324,6 +329,7 @@ impl Command {
             Self::Member(_) => ClusterVersion::WITH_MEMBER_INVITATIONS,
             Self::Billing(_) => ClusterVersion::WITH_METERING,
             Self::Notification(_) => ClusterVersion::WITH_NOTIFICATIONS,
+            Self::ObjectStorage(_) => ClusterVersion::WITH_OBJECT_STORAGE,
             Self::Audit(_) => ClusterVersion::WITH_AUDIT_TREE,
             Self::Model(model) if model.has_header_analysis() => ClusterVersion::WITH_ENDPOINT_ROLLOUTS,
             Self::Model(_) => ClusterVersion(Kind::Model.since()),

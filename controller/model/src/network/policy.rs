@@ -44,9 +44,14 @@ impl State {
     /// Returns the addresses that the policy closes to guests, with the exceptions. Linear in the number of hosts.
     pub fn closed_servers(&self) -> ServerAddresses {
         let mut all = ServerAddresses::default();
+        // Private addresses are closed under every policy, so the gateway always needs its exception.
+        let gateway = self.gateway_report();
+        all.api.extend(gateway.iter().flat_map(|report| &report.open_endpoints));
         if !self.network_policy().close_servers {
             return all;
         }
+        all.public
+            .extend(gateway.iter().flat_map(|report| &report.admin_addresses).filter(|own| is_public(**own)));
         for controller in self.core.network.controllers.values() {
             all.public.extend(&controller.public);
             all.api.extend(&controller.api);

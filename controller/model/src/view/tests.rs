@@ -144,11 +144,16 @@ fn populated() -> (World, Vec<Urn>) {
     let budget = Urn::in_tenant(Kind::Budget, "t1", "b");
     world.created(&budget, json!({"amount": 100, "currency": "EUR"}));
     world.created(&channel("mail"), json!({"email": "a@example.eu"}));
+    world.connect_gateway();
+    world.created(&s3_account(), json!({}));
+    world.gateway_event(&s3_account(), crate::ObjectStorageEvent::Applied(Default::default())).unwrap();
     urns.extend([
         office,
         prices,
         budget,
         channel("mail"),
+        object_gateway(),
+        s3_account(),
         endpoint(),
         in_w1(Kind::NatGateway, "nat"),
         in_w1(Kind::Certificate, "c"),
@@ -189,7 +194,11 @@ fn every_kind_has_matching_metadata() {
         assert_eq!(fields, expected, "{}", row.name);
         assert_eq!(
             metadata["apiVersion"],
-            if matches!(row.kind, Kind::LoadBalancer | Kind::NatGateway) { "v1beta1" } else { "v1" }
+            if matches!(row.kind, Kind::LoadBalancer | Kind::NatGateway | Kind::ObjectStorageAccount) {
+                "v1beta1"
+            } else {
+                "v1"
+            }
         );
         assert_eq!(metadata["kind"], row.name);
         assert_eq!(metadata["provider"], row.provider.id());
@@ -244,6 +253,12 @@ fn every_status_matches_its_api_type() {
                 status_round_trip::<rempart_api::provider_network::ProviderNetworkStatus>(&view)
             }
             Kind::Budget => status_round_trip::<rempart_api::billing::BudgetStatus>(&view),
+            Kind::ObjectGateway => {
+                status_round_trip::<rempart_api::object_storage::ObjectGatewayStatus>(&view)
+            }
+            Kind::ObjectStorageAccount => {
+                status_round_trip::<rempart_api::object_storage::ObjectStorageAccountStatus>(&view)
+            }
             Kind::NotificationChannel => {
                 status_round_trip::<rempart_api::notification::NotificationChannelStatus>(&view)
             }
@@ -296,7 +311,7 @@ fn view_values_match_the_api_contract() {
     );
     assert_eq!(
         view_json(&world, &workspace("w1"))["status"]["resourceCount"],
-        31,
+        32,
         "with what is in its network"
     );
     let image = view_json(&world, &Urn::in_tenant(Kind::Image, "t1", "i"));

@@ -76,6 +76,7 @@ labels!(command_label, COMMANDS, Command {
     Billing => "billing",
     Audit => "audit",
     Notification => "notification",
+    ObjectStorage => "object-storage",
     Member => "member",
     Download => "download",
     Model => "model",
@@ -123,6 +124,8 @@ labels!(spec_label, SPECS, Spec {
     PriceList => "price-list",
     Budget => "budget",
     NotificationChannel => "notification-channel",
+    ObjectGateway => "object-gateway",
+    ObjectStorageAccount => "object-storage-account",
     Session => "session",
 });
 
@@ -429,6 +432,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::metering::commands())
         .chain([crate::metering::put_budget()])
         .chain(crate::notifications::commands())
+        .chain(crate::object_storage::commands())
         .chain(crate::audit::commands())
         .map(envelope)
         .collect()

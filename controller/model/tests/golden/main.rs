@@ -21,6 +21,7 @@ mod metering;
 mod migrations;
 mod nat_gateways;
 mod notifications;
+mod object_storage;
 mod provider_networks;
 mod proxies;
 mod rows;

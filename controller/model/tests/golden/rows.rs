@@ -44,6 +44,8 @@ labels!(detail_label, DETAILS, Detail {
     NatGateway => "nat-gateway",
     Session => "session",
     Channel => "channel",
+    Gateway => "gateway",
+    Account => "account",
     Endpoint => "endpoint",
     BackupSchedule => "backup-schedule",
 });
@@ -485,6 +487,7 @@ fn objects() -> Vec<Object> {
     objects.push(crate::metering::price_list(&objects));
     objects.push(crate::metering::budget_row(&objects));
     objects.push(crate::notifications::row(&objects));
+    objects.extend(crate::object_storage::rows(&objects));
     objects
 }
 

@@ -307,6 +307,7 @@ impl Log {
                 | Command::Member(_)
                 | Command::Billing(_)
                 | Command::Notification(_)
+                | Command::ObjectStorage(_)
                 | Command::Audit(_),
             ) => note("fill"),
             (Ok(_), Command::Revert(_)) => note("revert"),

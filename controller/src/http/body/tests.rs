@@ -68,7 +68,9 @@ fn add_internal(value: &mut Value, added: &mut usize) {
         Value::Array(items) => items.iter_mut().for_each(|item| add_internal(item, added)),
         Value::Object(members) => {
             for (key, member) in members.iter_mut() {
-                if !["annotations", "hostInterfaces", "memberLabels", "quota"].contains(&key.as_str()) {
+                if !["annotations", "extendedQuota", "hostInterfaces", "memberLabels", "quota"]
+                    .contains(&key.as_str())
+                {
                     add_internal(member, added);
                 }
             }

@@ -95,6 +95,7 @@ fn expected_permission(caller: &str, kind: Kind, scope_name: &str, operation: Op
         | Kind::TokenRevocation
         | Kind::AddressPool
         | Kind::ProviderNetwork
+        | Kind::ObjectGateway
         | Kind::BackupTarget => operates,
         Kind::Tenant => {
             operates
@@ -130,6 +131,7 @@ fn expected_permission(caller: &str, kind: Kind, scope_name: &str, operation: Op
         | Kind::Backup
         | Kind::BackupSchedule
         | Kind::BackupBucket
+        | Kind::ObjectStorageAccount
         | Kind::ModelEndpoint
         | Kind::LoadBalancer
         | Kind::NatGateway

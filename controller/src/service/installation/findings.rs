@@ -20,7 +20,10 @@ mod failover;
 mod gpus;
 mod migrations;
 mod network;
+mod object_storage;
 mod storage_pools;
+
+pub(super) use object_storage::ObjectStorageFacts;
 
 /// The inputs from which findings are computed.
 pub(super) struct FindingInputs<'a> {
@@ -53,6 +56,7 @@ pub(super) struct FindingInputs<'a> {
     pub(super) held_month: Option<rempart_api::billing::Month>,
     /// The stream of the audit trail to a log server.
     pub(super) audit_stream: rempart_api::audit::tree::AuditStream,
+    pub(super) object_storage: ObjectStorageFacts<'a>,
 }
 
 /// Number of entries by which a healthy database may briefly lag.
@@ -73,6 +77,7 @@ pub(super) fn collect(facts: &FindingInputs<'_>) -> Vec<Finding> {
     check_hosts(facts, &mut findings);
     agents::check(facts, &mut findings);
     storage_pools::check(facts, &mut findings);
+    object_storage::check(facts, &mut findings);
     gpus::check(facts, &mut findings);
     network::check(facts, &mut findings);
     migrations::check_drains(facts, &mut findings);

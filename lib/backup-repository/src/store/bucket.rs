@@ -1,4 +1,4 @@
-//! The S3 backend. The only code that uses `object_store`.
+//! The S3 backend. The only code of this crate that uses `object_store`.
 
 mod guard;
 
@@ -10,7 +10,8 @@ use ipnet::IpNet;
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::path::Path;
 use object_store::{
-    BackoffConfig, ClientOptions, Error, GetOptions, ObjectStore as _, ObjectStoreExt as _, RetryConfig,
+    BackoffConfig, Certificate, ClientOptions, Error, GetOptions, ObjectStore as _, ObjectStoreExt as _,
+    RetryConfig,
 };
 
 use super::{Entry, StoreError};
@@ -59,7 +60,14 @@ impl BucketStore {
             base: 2.,
         };
         // Plain HTTP must work on a system without CA certificates.
-        let options = ClientOptions::new().with_allow_http(is_http).with_no_system_certificates(is_http);
+        let options = ClientOptions::new().with_allow_http(is_http);
+        let options = options.with_no_system_certificates(is_http || bucket.authority.is_some());
+        let authorities =
+            Certificate::from_pem_bundle(bucket.authority.as_deref().unwrap_or_default().as_bytes());
+        let options = authorities
+            .map_err(failed(&bucket.name))?
+            .into_iter()
+            .fold(options, ClientOptions::with_root_certificate);
         let mut builder = AmazonS3Builder::new()
             .with_bucket_name(&bucket.name)
             .with_region(&bucket.region)

@@ -24,7 +24,11 @@ fn every_workflow_is_an_action_whose_schema_matches_its_parser() {
         !["checkpoint-upload", "edit-routes", "rescue", "unrescue"].contains(name)
             && !matches!(
                 kinds,
-                [Kind::ModelEndpoint | Kind::LoadBalancer | Kind::NatGateway | Kind::NotificationChannel]
+                [Kind::ModelEndpoint
+                    | Kind::LoadBalancer
+                    | Kind::NatGateway
+                    | Kind::NotificationChannel
+                    | Kind::ObjectStorageAccount]
             )
     }) {
         let action = action_name(name);

@@ -58,6 +58,7 @@ impl Tx {
             | Command::Member(_)
             | Command::Billing(_)
             | Command::Notification(_)
+            | Command::ObjectStorage(_)
             | Command::Place(_)
             | Command::Capture(_)
             | Command::WindDown(_)

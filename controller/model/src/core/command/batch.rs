@@ -115,6 +115,22 @@ pub enum BatchStep {
     ConfirmAddress(Urn),
     /// Queues a test notification, or the code of an unconfirmed address.
     SendTest(Urn),
+    /// Adds an access key to an object storage account.
+    AddAccessKey {
+        /// The account.
+        urn: Urn,
+        /// The ID of the key.
+        key: String,
+    },
+    /// Removes an access key from an object storage account.
+    RevokeAccessKey {
+        /// The account.
+        urn: Urn,
+        /// The ID of the key.
+        key: String,
+    },
+    /// Deletes an object storage account with its objects.
+    Purge(Urn),
 }
 
 impl BatchStep {
@@ -128,6 +144,9 @@ impl BatchStep {
             | BatchStep::Unrescue(urn)
             | BatchStep::ConfirmAddress(urn)
             | BatchStep::SendTest(urn)
+            | BatchStep::AddAccessKey { urn, .. }
+            | BatchStep::RevokeAccessKey { urn, .. }
+            | BatchStep::Purge(urn)
             | BatchStep::Checkpoint { urn, .. }
             | BatchStep::Resize { urn, .. }
             | BatchStep::RollBack { urn, .. }
@@ -148,6 +167,9 @@ impl BatchStep {
             BatchStep::Checkpoint { .. } => "checkpoint-upload",
             BatchStep::ConfirmAddress(_) => "confirm-address",
             BatchStep::SendTest(_) => "send-test",
+            BatchStep::AddAccessKey { .. } => "rotate-access-key",
+            BatchStep::RevokeAccessKey { .. } => "revoke-access-key",
+            BatchStep::Purge(_) => "purge",
             BatchStep::ReplaceBootVolume { .. } => "rebuild",
             BatchStep::RollBack { .. } | BatchStep::RevertEndpoint { .. } => "restore",
         }

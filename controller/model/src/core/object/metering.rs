@@ -26,7 +26,7 @@ pub struct Meters {
     pub gpus: Option<Box<InstanceGpus>>,
     /// Whether the host of an instance last reported its guest as running.
     pub running: Option<bool>,
-    /// The size of a volume, snapshot, backup or image.
+    /// The size of a volume, snapshot, backup or image, or of the objects in an S3 account.
     pub storage_bytes: Option<u64>,
     /// The name of the backup target that stores a backup.
     pub backup_target: Option<Arc<str>>,

@@ -61,7 +61,7 @@ impl State {
                     self.servers_changed = self.applied_index;
                 }
             }
-            Kind::ProviderNetwork => self.servers_changed = self.applied_index,
+            Kind::ProviderNetwork | Kind::ObjectGateway => self.servers_changed = self.applied_index,
             Kind::Network => lookups.networks_by_provider.update(versions, provider_network),
             Kind::LoadBalancer | Kind::NatGateway => lookups.services_by_host.update(versions, service_hosts),
             Kind::RouteTable => lookups.custom_tables_by_network.update(versions, network_if_custom),
@@ -79,7 +79,7 @@ impl State {
         }
     }
 
-    /// Returns a number that changes whenever a provider network does, or the addresses or the zone of a host.
+    /// Returns a number that changes whenever a provider network or the object gateway does, or the addresses or the zone of a host.
     pub fn servers_changed(&self) -> u64 {
         self.servers_changed
     }

@@ -4,14 +4,28 @@ use std::sync::Arc;
 
 use rempart_api::fleet::HostState;
 use rempart_api::migration::MigrationPhase;
+use rempart_api::object_storage::ObjectGatewaySpec;
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
 use super::State;
-use crate::core::object::{Detail, HostDetail, ImageCapture, ImageDetail, MigrationDetail, Object};
+use crate::core::object::{
+    Detail, GatewayReport, HostDetail, ImageCapture, ImageDetail, MigrationDetail, Object,
+};
 use crate::core::spec::Spec;
 
 impl State {
+    /// Returns the installation's object gateway with its spec, in which the secret is sealed.
+    pub fn object_gateway(&self) -> Option<(&Object, &ObjectGatewaySpec)> {
+        let gateway = self.of_kind(Kind::ObjectGateway).next()?;
+        if let Spec::ObjectGateway(spec) = &gateway.spec { Some((gateway, spec)) } else { None }
+    }
+
+    /// Returns the leader's last report on the object gateway.
+    pub fn gateway_report(&self) -> Option<&GatewayReport> {
+        self.object_gateway()?.0.gateway_report()
+    }
+
     /// Returns the unfinished migrations from and to a host.
     pub fn migrations_of<'a>(
         &'a self,

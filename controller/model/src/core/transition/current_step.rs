@@ -49,6 +49,7 @@ fn own_step(state: &State, object: &Object) -> Option<CurrentStep> {
         Detail::Model(model) if !object.is_deleting() => of_model(object, model),
         Detail::Backup(backup) => of_backup(object, backup),
         Detail::Migration(migration) => of_migration(&migration.progress),
+        Detail::Account(_) => of_account(object),
         _ if object.urn.kind() == Kind::Tenant => of_tenant(state, object),
         _ => object.is_deleting().then(|| held(object)),
     }
@@ -73,6 +74,7 @@ pub(crate) fn may_be_in_flight(object: &Object) -> bool {
                 || !matches!(host_state(object, host), HostState::Ready | HostState::Cordoned)
         }
         (_, Detail::Migration(migration)) => of_migration(&migration.progress).is_some(),
+        (_, Detail::Account(_)) => of_account(object).is_some(),
         (Spec::Tenant(tenant), _) => tenant.suspended,
         _ => false,
     }
@@ -275,6 +277,11 @@ fn of_host(state: &State, object: &Object, host: &HostDetail) -> Option<CurrentS
         HostState::NoHypervisor => at(Step::HypervisorAway, host.report.hypervisor.since),
         HostState::Cordoned | HostState::Ready => None,
     }
+}
+
+fn of_account(object: &Object) -> Option<CurrentStep> {
+    let step = if object.is_deleting() { Step::RemovingAccount } else { Step::UpdatingAccount };
+    (object.status.state != Phase::Active).then(|| CurrentStep { step, since: entered(object) })
 }
 
 fn of_tenant(state: &State, object: &Object) -> Option<CurrentStep> {

@@ -101,6 +101,15 @@ fn world_in_step(step: Step) -> (World, Urn) {
             world.report("h1");
             volume("new")
         }
+        Step::UpdatingAccount | Step::RemovingAccount => {
+            world.upgrade(6);
+            world.connect_gateway();
+            world.created(&s3_account(), json!({}));
+            if step == Step::RemovingAccount {
+                world.deleted(&s3_account());
+            }
+            s3_account()
+        }
         Step::MaterialisingVolume => volume("boot"),
         Step::GrowingVolume => {
             world.updated(&volume("boot"), volume_spec(2));

@@ -3,7 +3,7 @@
 //! Every write compares the resource's meters with those of its open interval. No feature emits events, so none can be missed.
 //!
 //! Invariants: the intervals of a resource never overlap, and they cover the whole time in which it was billable; a resource that is
-//! being deleted has no open interval.
+//! being deleted has no open interval, unless it is an S3 account.
 
 use std::sync::Arc;
 
@@ -79,7 +79,9 @@ impl State {
 
     /// Returns the meters that `object` must have in this state.
     pub(crate) fn measure(&self, object: &Object) -> Option<Meters> {
-        let is_metered = self.core.metered.is_some() && !object.is_deleting();
+        // An S3 account stays usable for as long as its buckets hold up its deletion.
+        let is_billable = !object.is_deleting() || object.account_detail().is_some();
+        let is_metered = self.core.metered.is_some() && is_billable;
         is_metered.then(|| object.spec.rules().meters(self, object))?
     }
 

@@ -83,6 +83,11 @@ impl State {
                 self.of_tenant(Kind::Network, object.urn.name()).map(|network| network.urn.clone()).collect()
             }
             Kind::ProviderNetwork => self.networks_bridged_to(object.urn.name()).cloned().collect(),
+            Kind::ObjectGateway => self
+                .provider_networks()
+                .flat_map(|(name, _)| self.networks_bridged_to(name))
+                .cloned()
+                .collect(),
             Kind::Host => self.networks_on(object.urn.name()).into_keys().collect(),
             _ => BTreeSet::new(),
         }

@@ -56,6 +56,10 @@ impl State {
                 .extend(controller.public.iter().copied().chain(controller.api.iter().map(SocketAddr::ip)));
             all.api.extend(&controller.api);
         }
+        if let Some(gateway) = self.gateway_report() {
+            all.addresses.extend(&gateway.admin_addresses);
+            all.api.extend(&gateway.open_endpoints);
+        }
         for (_, host) in self.hosts() {
             all.addresses.extend(host.uplink.addresses.iter().chain(&host.addresses.own));
             all.addresses.extend(host.report.network.as_ref().map(|network| network.tunnel_address));

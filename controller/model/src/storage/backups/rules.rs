@@ -2,6 +2,7 @@
 
 use rempart_api::backup::{BackedUpVolume, BackupBucketSpec, BackupSpec, BackupTargetSpec, ScheduleSpec};
 use rempart_api::fields::FieldRules as _;
+use rempart_api::object_storage::is_bucket_name;
 use rempart_api::tenancy::Countable;
 use rempart_api::{Kind, Reference, Urn};
 
@@ -16,9 +17,10 @@ use crate::core::spec::{
 use crate::core::state::State;
 use crate::core::state::usage::UsageSums;
 use crate::core::tx::{ObjectChange, Tx};
+use crate::storage::object_storage::{backup_destinations_affected_by, explain_shared_ceph};
 
 impl SpecRules for BackupTargetSpec {
-    without!(redacted, zone, usage, meters, status, dependents);
+    without!(redacted, zone, usage, meters, status);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_text(faults, "/spec/place", &self.place, 255);
@@ -88,23 +90,23 @@ impl SpecRules for BackupTargetSpec {
         Ok(put.activate(tx, object))
     }
 
-    fn explain(&self, _state: &State, object: &Object) -> Option<Explanation> {
-        explain::explain_target(object)
+    fn explain(&self, state: &State, object: &Object) -> Option<Explanation> {
+        explain::explain_target(object).or_else(|| explain_shared_ceph(state, object))
+    }
+
+    fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {
+        backup_destinations_affected_by(state, change, Kind::BackupTarget)
     }
 }
 
 /// Returns whether `BUCKET/PREFIX` begins with a valid S3 bucket name.
 fn has_valid_bucket(location: &str) -> bool {
-    let name = location.split_once('/').map_or(location, |(name, _)| name);
-    let is_label = |label: &str| !label.is_empty() && !label.starts_with('-') && !label.ends_with('-');
-    name.split('.').all(is_label)
-        && (3..=63).contains(&name.len())
-        && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'))
+    is_bucket_name(location.split_once('/').map_or(location, |(name, _)| name))
 }
 
 /// The address that the endpoint resolves to is checked by hosts, at each connection.
 impl SpecRules for BackupBucketSpec {
-    without!(zone, usage, meters, status, dependents);
+    without!(zone, usage, meters, status);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         if !self.place.starts_with("s3://") {
@@ -142,8 +144,12 @@ impl SpecRules for BackupBucketSpec {
         Ok(put.activate(tx, object))
     }
 
-    fn explain(&self, _state: &State, object: &Object) -> Option<Explanation> {
-        explain::explain_target(object)
+    fn explain(&self, state: &State, object: &Object) -> Option<Explanation> {
+        explain::explain_target(object).or_else(|| explain_shared_ceph(state, object))
+    }
+
+    fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {
+        backup_destinations_affected_by(state, change, Kind::BackupBucket)
     }
 }
 

@@ -116,6 +116,7 @@ impl Fixture {
         });
         let table = rempart_api::Urn::in_network(rempart_api::Kind::RouteTable, "t", "w", "n", "r");
         collect(&FindingInputs {
+            object_storage: ObjectStorageFacts::default(),
             pending_routes: &[(
                 &table,
                 vec![("10.9.0.0/16", "instance vpn is stopped".into()); self.pending_routes],

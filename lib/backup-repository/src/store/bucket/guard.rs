@@ -34,11 +34,12 @@ impl GuardedClient {
         if endpoint.contains(":///") {
             return Err(REFUSED.to_owned());
         }
-        rempart_outbound::client_for(&url, allowed, REFUSED)?
-            .timeout(super::REQUEST_TIMEOUT)
-            .build()
-            .map(GuardedClient)
-            .map_err(|error| error.to_string())
+        let mut builder = rempart_outbound::client_for(&url, allowed, REFUSED)?;
+        if let Some(pem) = &bucket.authority {
+            let authorities = reqwest::Certificate::from_pem_bundle(pem.as_bytes());
+            builder = builder.tls_certs_only(authorities.map_err(|error| error.to_string())?);
+        }
+        builder.timeout(super::REQUEST_TIMEOUT).build().map(GuardedClient).map_err(|error| error.to_string())
     }
 }
 
@@ -69,6 +70,7 @@ mod tests {
         let is_accepted = |endpoint: &str| {
             let credentials = Credentials::new("id", "secret").unwrap();
             let bucket = Bucket {
+                authority: None,
                 name: "b".into(),
                 prefix: String::new(),
                 endpoint: Some(endpoint.into()),

@@ -1,0 +1,87 @@
+//! Adds an object gateway to the servers, as `docs/operating/object-storage.md` does, and calls it as the controllers would.
+
+use super::servers::Rack;
+use super::{Server, assert_refused, await_redundancy, follow};
+
+const GATEWAY: &str = "rempart-agent ceph gateway";
+const SECRET: &str = "a-secret-that-no-log-may-show";
+
+/// Sends a request with the admin key of `gateway.json`, and returns the response.
+fn call(server: &Server, authority: &str, request: &str) -> String {
+    server.run(&format!(
+        r#"jq -r .spec.{authority} gateway.json >authority.pem
+           curl -sS --cacert authority.pem --aws-sigv4 aws:amz:eu-1:s3 -H x-amz-content-sha256:UNSIGNED-PAYLOAD \
+               --user "$(jq -r '.spec | .accessKeyId + ":" + .secretAccessKey' gateway.json)" {request}"#
+    ))
+}
+
+fn call_s3(server: &Server, number: usize, request: &str) -> String {
+    call(
+        server,
+        "caCertificate",
+        &format!("--resolve s3.example.eu:443:192.0.2.{number} https://s3.example.eu{request}"),
+    )
+}
+
+#[test]
+#[ignore = "takes minutes: make soak PART=ceph-setup"]
+fn gateway_serves_s3_and_the_admin_api_apart() {
+    let mut rack = Rack::new();
+    let mut servers: Vec<Server> = (1..=3).map(|number| rack.install(number)).collect();
+    let disks: Vec<String> = servers.iter().map(|server| rack.plug_disk(server, "/dev/sdb")).collect();
+    assert_refused(&servers[0], GATEWAY, "", "has no monitor");
+    follow("Set up a cluster", &servers);
+    assert_refused(&servers[0], GATEWAY, "", "specify the URL");
+    assert_refused(&servers[0], &format!("{GATEWAY} --url https://s3.example.eu:3300"), "", "uses port 3300");
+
+    servers[0].run(&format!("{GATEWAY} --url https://s3.example.eu --region eu-1 >gateway.json"));
+    servers[1].run(&format!("{GATEWAY} >gateway.json"));
+    let endpoints = servers[1].run("jq -c '.spec | [.endpoint, .region, .adminEndpoints]' gateway.json");
+    assert_eq!(
+        endpoints,
+        r#"["https://s3.example.eu","eu-1",["https://192.0.2.1:7581","https://192.0.2.2:7581"]]"#
+    );
+    let constraint = "<CreateBucketConfiguration><LocationConstraint>eu-1</LocationConstraint></CreateBucketConfiguration>";
+    assert_eq!(
+        call_s3(&servers[0], 1, &format!("/photos -X PUT -H content-type:text/xml -d '{constraint}'")),
+        ""
+    );
+    assert_eq!(call_s3(&servers[0], 1, "/photos/a -X PUT -H content-type:text/plain -d precious"), "");
+    assert_eq!(call_s3(&servers[0], 2, "/photos/a"), "precious");
+    assert!(call_s3(&servers[0], 2, "/admin/user?uid=rempart").contains("NoSuchBucket"));
+    let create = format!(
+        "-X PUT 'https://192.0.2.1:7581/admin/user?access-key=K&display-name=a&secret-key={SECRET}&uid=a'"
+    );
+    assert!(call(&servers[1], "adminCaCertificate", &create).contains(SECRET));
+    await_redundancy(&servers[0], 3);
+
+    // Repeating the command restarts nothing, unless it brings a certificate.
+    let process = "systemctl show --value -p MainPID ceph-radosgw@rgw.server-1";
+    let before = servers[0].run(process);
+    servers[0].run(&format!("{GATEWAY} >gateway.json"));
+    for name in ["other", "s3"] {
+        servers[0].run(&format!(
+            "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=s3 -addext subjectAltName=DNS:{name}.example.eu \
+             -keyout {name}.key -out {name}.pem"
+        ));
+    }
+    assert_refused(
+        &servers[0],
+        &format!("{GATEWAY} --certificate other.pem --key other.key"),
+        "",
+        "not valid for s3.example.eu",
+    );
+    assert_eq!(servers[0].run(process), before);
+    servers[0]
+        .run(&format!("{GATEWAY} --certificate s3.pem --key s3.key --ca-certificate s3.pem >gateway.json"));
+    servers[0].run("jq -j .spec.caCertificate gateway.json | cmp - s3.pem");
+    servers[1].run(GATEWAY);
+    assert_eq!(call_s3(&servers[0], 1, "/photos/a"), "precious");
+    servers[0].run(&format!("[ -z \"$(grep -rl {SECRET} /var/log)\" ]"));
+
+    servers[1].cut_power();
+    servers[1].boot();
+    servers[1].show_disk(&disks[1], &disks[1]);
+    servers[1].until("ss -Htln sport = 443 | grep -q .");
+    assert_eq!(call_s3(&servers[0], 2, "/photos/a"), "precious");
+}

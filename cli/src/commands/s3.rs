@@ -1,0 +1,325 @@
+//! The verbs of S3 accounts: their limits, keys, buckets and client settings, and `purge`.
+
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+
+use rempart_api::object_storage::{
+    Bucket, CreateBucket, ObjectStorageAccountStatus, PurgeAccount, RevokeAccessKey, RotateAccessKey,
+};
+use rempart_api::workflow::Workflow;
+use rempart_api::{Kind, ResourceView, Urn};
+use serde_json::{Value, json};
+
+use crate::args::WaitOptions;
+use crate::commands::change::{merge_fields, update_fields};
+use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::screen::sanitise;
+use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::table::{Cell, render};
+use crate::plumbing::{argument, config, output, quantity, terminal, wait, workflow};
+
+const KIND: Kind = Kind::ObjectStorageAccount;
+
+/// Subcommands of `s3-account`.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    /// Create an account with an access key
+    #[command(after_help = "\
+Examples: rempart s3 create assets
+          rempart s3 create archive --quota 2000")]
+    Create(Limits),
+    /// Change the limits of an account
+    Set(Limits),
+    /// Print the settings of an S3 client, with the secret key
+    #[command(after_help = "\
+Examples: eval \"$(rempart s3 settings assets)\"
+          rempart s3 settings assets --for aws >>~/.aws/config
+          rempart s3 settings assets --for rclone >>~/.config/rclone/rclone.conf")]
+    Settings {
+        #[command(flatten)]
+        account: Account,
+        /// The client, or `ca` for the endpoint's private certificate authority
+        #[arg(long = "for", value_name = "CLIENT", default_value = "env")]
+        client: S3Client,
+        /// Path at which the client will find that authority (default: save it beside the configuration)
+        #[arg(long, value_name = "PATH")]
+        authority_path: Option<String>,
+    },
+    /// List the access keys of an account
+    Keys(Account),
+    /// Add a second access key; the first one works until it is revoked
+    RotateKey {
+        #[command(flatten)]
+        account: Account,
+        #[command(flatten)]
+        wait_options: WaitOptions,
+    },
+    /// Revoke an access key
+    RevokeKey {
+        #[command(flatten)]
+        account: Account,
+        /// The access key, as `keys` lists it
+        key: String,
+        #[command(flatten)]
+        wait_options: WaitOptions,
+    },
+    /// List the buckets of an account
+    Buckets(Account),
+    /// Create a private bucket
+    CreateBucket {
+        #[command(flatten)]
+        account: Account,
+        /// Name of the bucket
+        bucket: String,
+        /// Enable versioning and object lock, which cannot be turned off again
+        #[arg(long)]
+        object_lock: bool,
+    },
+    /// Delete an empty bucket
+    DeleteBucket {
+        #[command(flatten)]
+        account: Account,
+        /// Name of the bucket
+        bucket: String,
+    },
+    /// Delete an account with all its buckets and objects
+    Purge {
+        #[command(flatten)]
+        account: Account,
+        /// Do not ask for confirmation
+        #[arg(long, short)]
+        yes: bool,
+        #[command(flatten)]
+        wait_options: WaitOptions,
+    },
+}
+
+/// The account that a subcommand acts on.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Account {
+    /// Name of the account
+    #[arg(value_parser = argument::target)]
+    name: String,
+}
+
+/// Arguments of `create` and `set`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Limits {
+    #[command(flatten)]
+    account: Account,
+    /// Limit on the total size of the objects (100 GB for a new account)
+    #[arg(long, value_name = "GB", value_parser = argument::gigabytes)]
+    quota: Option<u32>,
+    /// Limit on the number of buckets (100 for a new account)
+    #[arg(long, value_name = "NUMBER")]
+    max_buckets: Option<u32>,
+    #[command(flatten)]
+    wait_options: WaitOptions,
+}
+
+/// The form of the settings.
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+pub(crate) enum S3Client {
+    /// Environment variables, for the AWS CLI, the AWS SDKs and Terraform
+    Env,
+    /// A profile of the AWS CLI
+    Aws,
+    /// A remote of rclone
+    Rclone,
+    /// The S3 backend of Terraform or OpenTofu
+    Terraform,
+    /// The certificate authority, in PEM
+    Ca,
+}
+
+impl Limits {
+    fn fields(&self) -> Vec<(&'static str, Value)> {
+        let fields = [("quotaGB", self.quota), ("maxBuckets", self.max_buckets)];
+        fields.into_iter().filter_map(|(name, limit)| Some((name, json!(limit?)))).collect()
+    }
+}
+
+pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
+    let urn_of = |account: &Account| session.urn(KIND, &account.name);
+    match command {
+        Command::Create(limits) => {
+            let (urn, mut spec) = (urn_of(&limits.account)?, json!({}));
+            merge_fields(&mut spec, &limits.fields());
+            session.create(&urn, &json!({ "spec": spec })).await?;
+            let view = applied(session, &urn, limits.wait_options).await?;
+            session.screen.note(&format!("Created {}.", full_name(&urn)));
+            output::one(session.screen, KIND, &view)?;
+            session.screen.note(&format!("To use it: rempart s3 settings {}", urn.name()));
+            Ok(())
+        }
+        Command::Set(limits) => {
+            let urn = urn_of(&limits.account)?;
+            let (verb, _) = update_fields(session, &urn, &limits.fields()).await?;
+            let view = applied(session, &urn, limits.wait_options).await?;
+            session.screen.note(&format!("{verb} {}.", full_name(&urn)));
+            output::one(session.screen, KIND, &view)
+        }
+        Command::Settings { account, client, authority_path } => {
+            print_settings(session, &urn_of(account)?, *client, authority_path.as_deref()).await
+        }
+        Command::Keys(account) => print_keys(session, &session.get(&urn_of(account)?).await?),
+        Command::RotateKey { account, wait_options } => {
+            let urn = urn_of(account)?;
+            workflow::execute(session, &urn, &Workflow::RotateAccessKey(RotateAccessKey::default())).await?;
+            print_keys(session, &applied(session, &urn, *wait_options).await?)?;
+            let name = urn.name();
+            session.screen.note(&format!("To get the new key: rempart s3 settings {name}"));
+            session
+                .screen
+                .note(&format!("Once no client uses an older key: rempart s3 revoke-key {name} KEY"));
+            Ok(())
+        }
+        Command::RevokeKey { account, key, wait_options } => {
+            let (urn, mut request) = (urn_of(account)?, RevokeAccessKey::default());
+            request.access_key.clone_from(key);
+            workflow::execute(session, &urn, &Workflow::RevokeAccessKey(request)).await?;
+            let view = applied(session, &urn, *wait_options).await?;
+            session.screen.note(if wait_options.no_wait {
+                "The key is being revoked."
+            } else {
+                "Revoked the key."
+            });
+            print_keys(session, &view)
+        }
+        Command::Buckets(account) => {
+            let urn = urn_of(account)?;
+            let listed = session.client.buckets(&urn).await;
+            let buckets = listed.map_err(|error| session.failure("list the buckets of", &urn, &error))?.items;
+            if !session.screen.shows_tables() {
+                return output::value(session.screen, &buckets);
+            }
+            let rows = Vec::from_iter(buckets.iter().map(bucket_row));
+            session.screen.print(&render(session.screen, &["NAME", "SIZE", "OBJECTS", "AGE"], &rows))
+        }
+        Command::CreateBucket { account, bucket, object_lock } => {
+            let (urn, mut request) = (urn_of(account)?, CreateBucket::default());
+            (request.name, request.object_lock) = (bucket.clone(), *object_lock);
+            let created = session.client.create_bucket(&urn, &request).await;
+            created.map_err(|error| session.failure("create a bucket in", &urn, &error))?;
+            session.screen.note(&format!("Created bucket {bucket} in {}.", full_name(&urn)));
+            output::for_scripts(session.screen, &request)
+        }
+        Command::DeleteBucket { account, bucket } => {
+            let urn = urn_of(account)?;
+            let deleted = session.client.delete_bucket(&urn, bucket).await;
+            deleted.map_err(|error| session.failure("delete a bucket of", &urn, &error))?;
+            session.screen.note(&format!("Deleted bucket {bucket} of {}.", full_name(&urn)));
+            output::for_scripts(session.screen, &json!({ "name": bucket }))
+        }
+        Command::Purge { account, yes, wait_options } => {
+            purge(session, &urn_of(account)?, *yes, *wait_options).await
+        }
+    }
+}
+
+fn status(view: &ResourceView) -> Result<ObjectStorageAccountStatus> {
+    view.status_as().map_err(|error| wait::unreadable_status(view, &error))
+}
+
+/// Waits until the gateway has the last change of an account. Returns the account's explanation, unless it has none or is gone.
+///
+/// The state cannot be used for this: an account whose deletion waits stays `deleting`, and an operator may not read it.
+async fn await_gateway(
+    session: &Session<'_>,
+    urn: &Urn,
+    wait_options: WaitOptions,
+) -> Result<Option<String>> {
+    let is_unfinished = |reason: &str| {
+        ["AwaitingGateway", "GatewayUnavailable", "Purging"].iter().any(|own| reason.starts_with(own))
+    };
+    let check = async || match session.client.explain(urn).await {
+        Ok(why) if why.reason.as_deref().is_some_and(is_unfinished) => {
+            Ok(ControlFlow::Continue(why.message.unwrap_or_default()))
+        }
+        Ok(why) => Ok(ControlFlow::Break(why.message)),
+        Err(error) if error.status() == Some(404) => Ok(ControlFlow::Break(None)),
+        Err(error) => Err(session.failure("explain", urn, &error)),
+    };
+    workflow::note_if_interrupted(session, "change", urn);
+    wait::poll(session, &full_name(urn), wait_options.timeout, check).await
+}
+
+/// Returns an account once the gateway has its last change.
+async fn applied(session: &Session<'_>, urn: &Urn, wait_options: WaitOptions) -> Result<ResourceView> {
+    if !wait_options.no_wait {
+        await_gateway(session, urn, wait_options).await?;
+    }
+    session.get(urn).await
+}
+
+fn print_keys(session: &Session<'_>, view: &ResourceView) -> Result<()> {
+    let keys = status(view)?.keys;
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &keys);
+    }
+    let rows = keys.iter().map(|key| {
+        let state = if key.active { "active" } else { "pending" };
+        let cells =
+            [sanitise(&key.access_key), state.to_owned(), quantity::age(key.created_at, quantity::now_ms())];
+        Vec::from(cells.map(Cell::from))
+    });
+    session.screen.print(&render(session.screen, &["ACCESS-KEY", "STATE", "AGE"], &Vec::from_iter(rows)))
+}
+
+fn bucket_row(bucket: &Bucket) -> Vec<Cell> {
+    let age = bucket.created_at.map(|at| quantity::age(at, quantity::now_ms())).unwrap_or_default();
+    [sanitise(&bucket.name), quantity::bytes(bucket.bytes), bucket.objects.to_string(), age]
+        .map(Cell::from)
+        .into()
+}
+
+/// Returns the file for the gateway's authority. It is named after the server, because each installation has its own.
+fn own_authority_path(session: &Session<'_>) -> Result<PathBuf> {
+    let server = session.client.base_url().rsplit('/').next().unwrap_or_default();
+    let name = format!("s3-ca-{}.pem", server.replace(|sign: char| !sign.is_ascii_alphanumeric(), "-"));
+    let path = config::path(|variable| std::env::var(variable).ok())?.with_file_name(name);
+    std::path::absolute(&path).map_err(|error| Failure::file("locate", &path, &error))
+}
+
+async fn print_settings(
+    session: &Session<'_>,
+    urn: &Urn,
+    client: S3Client,
+    authority_path: Option<&str>,
+) -> Result<()> {
+    let path = authority_path.map_or_else(|| own_authority_path(session), |path| Ok(path.into()))?;
+    let settings = session.client.s3_client_settings(urn, &path.to_string_lossy()).await;
+    let settings = settings.map_err(|error| session.failure("get the settings of", urn, &error))?;
+    if let (Some(authority), None) = (&settings.ca_certificate, authority_path) {
+        config::write_private(&path, authority)?;
+    }
+    if !session.screen.shows_tables() {
+        return output::value(session.screen, &settings);
+    }
+    session.screen.print(match client {
+        S3Client::Env => &settings.env,
+        S3Client::Aws => &settings.aws,
+        S3Client::Rclone => &settings.rclone,
+        S3Client::Terraform => &settings.terraform,
+        S3Client::Ca => settings.ca_certificate.as_ref().ok_or_else(|| {
+            Failure::failed("the endpoint has no private certificate authority; clients need none")
+        })?,
+    })
+}
+
+async fn purge(session: &Session<'_>, urn: &Urn, yes: bool, wait_options: WaitOptions) -> Result<()> {
+    let request = Workflow::PurgeAccount(PurgeAccount::default());
+    // Ask only if the purge can begin.
+    workflow::plan(session, urn, &request).await?;
+    let question =
+        format!("Delete {} with all its buckets and objects? This cannot be undone.", full_name(urn));
+    terminal::confirm(session.screen, yes, &question).await?;
+    workflow::execute(session, urn, &request).await?;
+    if !wait_options.no_wait {
+        if let Some(why) = await_gateway(session, urn, wait_options).await? {
+            return Err(Failure::failed(sanitise(&why)));
+        }
+        session.screen.note(&format!("Purged {}.", full_name(urn)));
+    }
+    output::deleted(session.screen, std::slice::from_ref(urn), !wait_options.no_wait)
+}

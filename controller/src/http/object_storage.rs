@@ -1,0 +1,76 @@
+//! The buckets and client settings of S3 accounts over HTTP (`rempart_api::object_storage`).
+
+use axum::http::StatusCode;
+use axum::response::IntoResponse as _;
+use rempart_api::object_storage::CreateBucket;
+use rempart_api::{Kind, Urn};
+use rempart_model::VerbSet;
+use serde::Deserialize;
+
+use super::middleware::{HttpRequest, HttpResult, RequestContext, path_parameters};
+use super::operate::parameters;
+use super::problem::ApiError;
+use super::route::no_route;
+use super::users::read_json;
+use super::{caller, uncached};
+use crate::service::Caller;
+
+#[derive(Deserialize)]
+struct AccountPath {
+    tenant: String,
+    workspace: String,
+    account: String,
+    #[serde(default)]
+    bucket: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SettingsQuery {
+    ca_file: Option<String>,
+}
+
+/// Returns the caller, and the account and the bucket in the path.
+async fn target(
+    context: &RequestContext,
+    request: &mut HttpRequest,
+) -> Result<(Caller, Urn, String), ApiError> {
+    let AccountPath { tenant, workspace, account, bucket } = path_parameters(request).await?;
+    let caller = caller(context, request.headers()).await?;
+    if [&tenant, &workspace, &account].iter().any(|name| rempart_api::check_name(name).is_err()) {
+        return Err(no_route());
+    }
+    Ok((caller, Urn::in_workspace(Kind::ObjectStorageAccount, &tenant, &workspace, &account), bucket))
+}
+
+pub(super) async fn list_buckets(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let (caller, urn, _) = target(&context, &mut request).await?;
+    Ok(uncached(context.settings.service.list_buckets(&caller, &urn).await?))
+}
+
+pub(super) async fn create_bucket(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let (caller, urn, _) = target(&context, &mut request).await?;
+    let service = &context.settings.service;
+    // A caller without the permission learns nothing else, not even that the body is malformed.
+    service.sync_as(&caller, |state| state.is_allowed(&caller.subject, &urn, VerbSet::PUT)).await?;
+    let (head, body) = request.into_parts();
+    let bucket: CreateBucket = read_json(&head.headers, body).await?;
+    service.create_bucket(&caller, &urn, &bucket).await?;
+    let subject = caller.subject;
+    tracing::info!(target: "audit", request_id = %context.id, account = %urn, bucket = bucket.name, subject, "bucket created");
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+pub(super) async fn delete_bucket(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let (caller, urn, bucket) = target(&context, &mut request).await?;
+    context.settings.service.delete_bucket(&caller, &urn, &bucket).await?;
+    let subject = caller.subject;
+    tracing::info!(target: "audit", request_id = %context.id, account = %urn, bucket, subject, "bucket deleted");
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+pub(super) async fn show_client_settings(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let (caller, urn, _) = target(&context, &mut request).await?;
+    let SettingsQuery { ca_file } = parameters(request.uri())?;
+    Ok(uncached(context.settings.service.client_settings(&caller, &urn, ca_file.as_deref()).await?))
+}

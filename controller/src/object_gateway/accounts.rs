@@ -1,0 +1,153 @@
+//! Brings the gateway's user for an account to its desired state.
+//!
+//! Each pass starts by reading the user, so it can follow any crash or any other leader.
+
+use rempart_api::object_storage::AccountUsage;
+use rempart_model::{DesiredAccount, ObjectStorageEvent, Removal, gateway_user, is_gateway_user};
+use reqwest::Method;
+use serde::Deserialize;
+
+use super::{GatewayBucket, GatewayError, ObjectGateway, unless};
+
+pub(super) const USER: &str = "/admin/user";
+
+/// A user, as the admin API shows it. It has no `Debug`, because it holds secrets.
+#[derive(Deserialize)]
+struct GatewayUser {
+    suspended: u8,
+    max_buckets: i64,
+    keys: Vec<GatewayKey>,
+    user_quota: GatewayQuota,
+}
+
+#[derive(Deserialize)]
+struct GatewayKey {
+    access_key: String,
+    secret_key: String,
+}
+
+#[derive(Deserialize)]
+struct GatewayQuota {
+    enabled: bool,
+    max_size: i64,
+}
+
+impl ObjectGateway {
+    /// Converges an account, and returns the result for the log.
+    pub(crate) async fn converge(
+        &self,
+        account: &DesiredAccount,
+    ) -> Result<ObjectStorageEvent, GatewayError> {
+        let uid = gateway_user(account.uid);
+        let user: Option<GatewayUser> = unless("NoSuchUser", self.read(USER, &[("uid", &uid)]).await)?;
+        let Some(keys) = &account.keys else {
+            let keys =
+                user.into_iter().flat_map(|user| user.keys).filter(|key| self.is_derived(account, key));
+            return Ok(ObjectStorageEvent::KeysFound(keys.map(|key| key.access_key).collect()));
+        };
+        let user = match user {
+            Some(user) => user,
+            None if account.removal.is_some() => return Ok(ObjectStorageEvent::Removed),
+            None => self.create_user(&uid, account).await?,
+        };
+        // The limits come before the keys, so that no key ever works without them.
+        self.set_limits(&uid, &user, account).await?;
+        self.set_keys(&uid, &user, account, keys).await?;
+
+        let buckets = self.buckets(account.uid).await?;
+        let is_empty = match account.removal {
+            None => false,
+            Some(Removal::WhenEmpty) => buckets.is_empty(),
+            Some(Removal::Purge) => match self.purge(&buckets).await? {
+                Some(locked) => return Ok(ObjectStorageEvent::Locked(locked)),
+                None => true,
+            },
+        };
+        if !is_empty {
+            return Ok(ObjectStorageEvent::Applied(usage(&buckets)));
+        }
+        // Never pass `purge-data`: it ignores object locks. Without it, the gateway refuses if a bucket has appeared meanwhile.
+        unless("NoSuchUser", self.change(Method::DELETE, USER, &[("uid", &uid)]).await)?;
+        Ok(ObjectStorageEvent::Removed)
+    }
+
+    /// Returns the users that are named like accounts.
+    pub(crate) async fn account_users(&self) -> Result<Vec<String>, GatewayError> {
+        let mut users: Vec<String> = self.read("/admin/metadata/user", &[]).await?;
+        users.retain(|user| is_gateway_user(user));
+        users.sort();
+        Ok(users)
+    }
+
+    async fn create_user(&self, uid: &str, account: &DesiredAccount) -> Result<GatewayUser, GatewayError> {
+        let query = [("uid", uid), ("display-name", &account.display_name), ("generate-key", "false")];
+        unless("UserAlreadyExists", self.change(Method::PUT, USER, &query).await)?;
+        self.read(USER, &[("uid", uid)]).await
+    }
+
+    async fn set_limits(
+        &self,
+        uid: &str,
+        user: &GatewayUser,
+        account: &DesiredAccount,
+    ) -> Result<(), GatewayError> {
+        if (user.suspended != 0, user.max_buckets) != (account.is_suspended, account.max_buckets.into()) {
+            let (suspended, buckets) = (account.is_suspended.to_string(), account.max_buckets.to_string());
+            self.change(
+                Method::POST,
+                USER,
+                &[("uid", uid), ("suspended", &suspended), ("max-buckets", &buckets)],
+            )
+            .await?;
+        }
+        if !user.user_quota.enabled || u64::try_from(user.user_quota.max_size) != Ok(account.max_bytes) {
+            let size = account.max_bytes.to_string();
+            let query = [
+                ("quota", ""),
+                ("uid", uid),
+                ("quota-type", "user"),
+                ("max-size", &size),
+                ("enabled", "true"),
+            ];
+            self.change(Method::PUT, USER, &query).await?;
+        }
+        Ok(())
+    }
+
+    fn is_derived(&self, account: &DesiredAccount, key: &GatewayKey) -> bool {
+        key.secret_key == self.sealer.s3_secret_key(account.uid, &key.access_key)
+    }
+
+    /// Gives the user exactly the keys `wanted`. Revocations come first, because they are the more urgent.
+    async fn set_keys(
+        &self,
+        uid: &str,
+        user: &GatewayUser,
+        account: &DesiredAccount,
+        wanted: &[String],
+    ) -> Result<(), GatewayError> {
+        for key in user.keys.iter().filter(|key| !wanted.contains(&key.access_key)) {
+            let query = [("key", ""), ("uid", uid), ("access-key", &key.access_key)];
+            self.change(Method::DELETE, USER, &query).await?;
+        }
+        let has =
+            |id: &String| user.keys.iter().any(|key| key.access_key == *id && self.is_derived(account, key));
+        for id in wanted.iter().filter(|id| !has(id)) {
+            let secret = self.sealer.s3_secret_key(account.uid, id);
+            let query =
+                [("key", ""), ("uid", uid), ("key-type", "s3"), ("access-key", id), ("secret-key", &secret)];
+            self.change(Method::PUT, USER, &query).await?;
+        }
+        Ok(())
+    }
+}
+
+fn usage(buckets: &[GatewayBucket]) -> AccountUsage {
+    let mut usage = AccountUsage::default();
+    for bucket in buckets.iter().map(GatewayBucket::summary) {
+        usage.bytes = usage.bytes.saturating_add(bucket.bytes);
+        usage.objects = usage.objects.saturating_add(bucket.objects);
+        usage.buckets += 1;
+    }
+    usage
+}

@@ -1,0 +1,92 @@
+//! Writes the settings of S3 clients for an account.
+//!
+//! The model limits names, URLs and regions to characters that need no quoting. Only the caller's file name is checked here.
+
+use rempart_api::object_storage::{ClientSettings, ObjectGatewaySpec};
+
+use crate::service::ServiceError;
+
+/// The file that the settings name if the caller has not chosen one.
+const DEFAULT_CA_FILE: &str = "s3-ca.pem";
+
+/// Everything that a client needs to use an account.
+pub(super) struct S3Connection<'a> {
+    pub(super) gateway: &'a ObjectGatewaySpec,
+    /// The name of the profile and of the remote.
+    pub(super) name: &'a str,
+    pub(super) access_key: &'a str,
+    pub(super) secret_key: &'a str,
+}
+
+impl S3Connection<'_> {
+    pub(super) fn settings(&self, ca_file: Option<&str>) -> Result<ClientSettings, ServiceError> {
+        let S3Connection { gateway, name, access_key, secret_key } = self;
+        let (endpoint, region) = (gateway.endpoint.trim_end_matches('/'), gateway.region());
+        let ca_file = ca_file.unwrap_or(DEFAULT_CA_FILE);
+        let is_plain = |sign: char| sign.is_alphanumeric() || " /:._-+@~()".contains(sign);
+        if !(1..=1024).contains(&ca_file.len()) || !ca_file.chars().all(is_plain) {
+            let why = "must be a path of letters, digits, spaces and / : . _ - + @ ~ ( )".to_owned();
+            return Err(ServiceError::Parameter { parameter: "caFile".to_owned(), why });
+        }
+        let if_private = |line: String| gateway.ca_certificate.as_ref().map(|_| line).unwrap_or_default();
+
+        let mut settings = ClientSettings::default();
+        settings.ca_certificate =
+            gateway.ca_certificate.as_deref().map(|pem| rempart_model::normalise_pem(pem) + "\n");
+        // Since 2025, AWS's clients add checksums by default, in an encoding that older gateways reject or store with the object.
+        settings.env = format!(
+            "export AWS_ENDPOINT_URL_S3='{endpoint}'
+export AWS_REGION={region} AWS_DEFAULT_REGION={region}
+export AWS_ACCESS_KEY_ID={access_key}
+export AWS_SECRET_ACCESS_KEY={secret_key}
+export AWS_REQUEST_CHECKSUM_CALCULATION=when_required AWS_RESPONSE_CHECKSUM_VALIDATION=when_required
+{}",
+            if_private(format!("export AWS_CA_BUNDLE='{ca_file}'\n"))
+        );
+        settings.aws = format!(
+            "[profile {name}]
+endpoint_url = {endpoint}
+region = {region}
+aws_access_key_id = {access_key}
+aws_secret_access_key = {secret_key}
+request_checksum_calculation = when_required
+response_checksum_validation = when_required
+{}s3 =
+  addressing_style = path
+",
+            if_private(format!("ca_bundle = {ca_file}\n"))
+        );
+        settings.rclone = format!(
+            "[{name}]
+type = s3
+provider = Ceph
+endpoint = {endpoint}
+region = {region}
+access_key_id = {access_key}
+secret_access_key = {secret_key}
+{}",
+            if_private(format!("# Run rclone with: --ca-cert '{ca_file}'\n"))
+        );
+        settings.terraform = format!(
+            r#"# Create the bucket first, and export the account's environment variables. Terraform needs those for checksums too.
+terraform {{
+  backend "s3" {{
+    bucket                      = "terraform-state"
+    key                         = "terraform.tfstate"
+    endpoints                   = {{ s3 = "{endpoint}" }}
+    region                      = "{region}"
+    use_path_style              = true
+    use_lockfile                = true
+    skip_credentials_validation = true
+    skip_metadata_api_check     = true
+    skip_region_validation      = true
+    skip_requesting_account_id  = true
+    skip_s3_checksum            = true
+{}  }}
+}}
+"#,
+            if_private(format!("    custom_ca_bundle            = \"{ca_file}\"\n"))
+        );
+        Ok(settings)
+    }
+}
