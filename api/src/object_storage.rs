@@ -178,7 +178,7 @@ pub struct AccessKey {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct AccountUsage {
-    /// The total size of the objects, with their old versions and the parts of unfinished uploads.
+    /// The total size of the objects, with their old versions and the parts of unfinished uploads. Each counts as at least 4 KiB.
     pub bytes: u64,
     /// The number of objects, counted in the same way.
     pub objects: u64,

@@ -3,6 +3,8 @@
 //! A changed account is converged at once, and every account once a minute. That also measures its usage, and repairs whatever an
 //! operator or a deposed leader has changed at the gateway. Nothing is done while a restored control plane is read-only.
 
+mod schedule;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -13,8 +15,7 @@ use parking_lot::Mutex;
 use rempart_api::Kind;
 use rempart_api::object_storage::{AccountUsage, GatewayHealth};
 use rempart_model::{
-    Command, DesiredAccount, GatewayReport, ObjectStorageCommand, ObjectStorageEvent, Removal, State,
-    gateway_user,
+    Command, DesiredAccount, GatewayReport, ObjectStorageCommand, ObjectStorageEvent, State, gateway_user,
 };
 use tokio::time::{sleep, sleep_until, timeout};
 use uuid::Uuid;
@@ -23,33 +24,13 @@ use crate::object_gateway::{GatewayClients, GatewayError};
 use crate::pacing::pause_after;
 use crate::raft::Node;
 use crate::replica::{Replica, propose_as_system};
+use schedule::{Pass, Schedule};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
-const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
-/// The pause after a failure, and between the passes over an account whose deletion waits for its buckets.
-const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The time after which even a small change of usage is recorded. Each record closes a usage interval, which is stored for ever.
 const USAGE_INTERVAL: Duration = Duration::from_secs(3600);
 const MAX_UNKNOWN_ACCOUNTS: usize = 100;
-
-/// The reason for a pass. Each has its own slots, so that neither a long purge nor a round over all accounts delays a revocation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Lane {
-    Change,
-    Refresh,
-    Purge,
-}
-
-const SLOTS_PER_LANE: usize = 8;
-
-/// The leader's memory of an account.
-struct LastPass {
-    desired: DesiredAccount,
-    /// The time of the next pass; `None` while one is running.
-    due: Option<Instant>,
-    recorded_at: Option<Instant>,
-}
 
 pub(crate) struct AccountReconciler {
     pub(crate) node: Node,
@@ -133,71 +114,54 @@ impl AccountReconciler {
     }
 
     async fn converge_accounts(&self, failures: &Failures) {
-        let (mut running, mut passes) = (FuturesUnordered::new(), BTreeMap::<Uuid, LastPass>::new());
-        let mut busy = BTreeMap::<Lane, usize>::new();
+        let (mut running, mut schedule) = (FuturesUnordered::new(), Schedule::default());
         loop {
             let (began, state) = (Instant::now(), self.replica.state());
-            passes.retain(|uid, _| state.by_uid(*uid).is_some());
             failures.lock().retain(|uid, _| state.by_uid(*uid).is_some());
-            let mut queues = due_accounts(&state, &passes, began);
+            let accounts = state.of_kind(Kind::ObjectStorageAccount).filter(|_| state.read_only().is_none());
+            let accounts = accounts.filter_map(|account| {
+                let is_applied = account.account_detail()?.applied_version == account.resource_version;
+                Some((state.desired_account(account)?, is_applied))
+            });
+            schedule.update(accounts, began);
             drop(state);
             let next_round = Instant::now() + pause_after(began.elapsed(), POLL_INTERVAL);
-            // Until the next round, each pass that ends makes room for another one of its lane.
+            // Until the next round, each pass that ends makes room for another one.
             loop {
-                for (&lane, queue) in &mut queues {
-                    let busy = busy.entry(lane).or_default();
-                    while let Some(desired) = queue.pop_if(|_| *busy < SLOTS_PER_LANE) {
-                        *busy += 1;
-                        let recorded_at = passes.get(&desired.uid).and_then(|last| last.recorded_at);
-                        passes.insert(
-                            desired.uid,
-                            LastPass { desired: desired.clone(), due: None, recorded_at },
-                        );
-                        running.push(async move { (lane, self.pass(desired, recorded_at, failures).await) });
-                    }
+                while let Some(pass) = schedule.start_next() {
+                    running.push(self.pass(pass, failures));
                 }
                 tokio::select! {
-                    Some((lane, last)) = running.next() => {
-                        busy.entry(lane).and_modify(|busy| *busy -= 1);
-                        passes.insert(last.desired.uid, last);
-                    }
+                    Some((pass, has_succeeded)) = running.next() => schedule.finish(&pass, has_succeeded, Instant::now()),
                     () = sleep_until(next_round.into()) => break,
                 }
             }
         }
     }
 
-    /// Converges one account, and records the result if it is news.
-    async fn pass(
-        &self,
-        desired: DesiredAccount,
-        mut recorded_at: Option<Instant>,
-        failures: &Failures,
-    ) -> LastPass {
-        let is_settled = match self.converge(&desired).await {
-            Ok(event) => {
-                failures.lock().remove(&desired.uid);
-                let is_recent = recorded_at.is_some_and(|at| at.elapsed() < USAGE_INTERVAL);
-                if is_news(&self.replica.state(), &desired, &event, is_recent) {
-                    recorded_at = Some(Instant::now());
-                    let is_recorded = self.record(desired.uid, desired.resource_version, event).await;
-                    // The published state must show the result before the account is looked at again.
-                    sleep(POLL_INTERVAL).await;
-                    is_recorded
-                } else {
-                    true
-                }
-            }
+    /// Converges one account, records the result if it is news, and returns whether both have succeeded.
+    async fn pass(&self, mut pass: Pass, failures: &Failures) -> (Pass, bool) {
+        let desired = &pass.desired;
+        let event = match self.converge(desired).await {
+            Ok(event) => event,
             Err(error) => {
                 let failure = format!("{}: {error}", desired.display_name);
                 if failures.lock().insert(desired.uid, failure).is_none() {
                     tracing::warn!(account = desired.display_name, %error, "failed to update an account at the object gateway");
                 }
-                false
+                return (pass, false);
             }
         };
-        let pause = if is_settled && desired.removal.is_none() { REFRESH_INTERVAL } else { RETRY_INTERVAL };
-        LastPass { desired, due: Some(Instant::now() + pause), recorded_at }
+        failures.lock().remove(&desired.uid);
+        let is_recent = pass.recorded_at.is_some_and(|at| at.elapsed() < USAGE_INTERVAL);
+        if !is_news(&self.replica.state(), desired, &event, is_recent) {
+            return (pass, true);
+        }
+        let is_recorded = self.record(desired.uid, desired.resource_version, event).await;
+        pass.recorded_at = Some(Instant::now());
+        // The published state must show the result before the account is looked at again.
+        sleep(POLL_INTERVAL).await;
+        (pass, is_recorded)
     }
 
     async fn converge(&self, desired: &DesiredAccount) -> Result<ObjectStorageEvent, GatewayError> {
@@ -213,36 +177,6 @@ impl AccountReconciler {
             .inspect_err(|error| tracing::warn!(%error, "failed to record the state of object storage"));
         outcome.is_ok_and(|outcome| outcome.is_ok())
     }
-}
-
-/// Returns the accounts that need a pass, by lane. In each lane, the one that has waited longest is the last.
-fn due_accounts(
-    state: &State,
-    passes: &BTreeMap<Uuid, LastPass>,
-    now: Instant,
-) -> BTreeMap<Lane, Vec<DesiredAccount>> {
-    let mut queues = BTreeMap::<Lane, Vec<DesiredAccount>>::new();
-    for account in state.of_kind(Kind::ObjectStorageAccount).filter(|_| state.read_only().is_none()) {
-        let Some((desired, detail)) = state.desired_account(account).zip(account.account_detail()) else {
-            continue;
-        };
-        let last = passes.get(&account.uid);
-        let has_changed =
-            last.map_or(detail.applied_version != account.resource_version, |last| last.desired != desired);
-        if last.is_some_and(|last| last.due.is_none_or(|due| due > now && !has_changed)) {
-            continue;
-        }
-        let lane = match desired.removal {
-            Some(Removal::Purge) => Lane::Purge,
-            _ if has_changed => Lane::Change,
-            _ => Lane::Refresh,
-        };
-        queues.entry(lane).or_default().push(desired);
-    }
-    for queue in queues.values_mut() {
-        queue.sort_by_key(|desired| std::cmp::Reverse(passes.get(&desired.uid).and_then(|last| last.due)));
-    }
-    queues
 }
 
 /// Returns whether the result of a pass is worth a log entry. `is_recent` says that the last one was made a short time ago.

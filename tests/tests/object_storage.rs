@@ -130,7 +130,8 @@ impl Fixture {
         let logs = ["rgw.log", "rgw-admin.log"].map(|log| self.dir.path().join("ceph").join(log));
         let mut grep = Command::new("grep");
         grep.args(["-rlF", "-D", "skip", &secrets.join("\n")]).arg(self.dir.path().join("c")).args(logs);
-        assert_eq!(String::from_utf8_lossy(&grep.output().expect("it runs").stdout), "");
+        let output = grep.output().expect("it runs");
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
     }
 }
 
@@ -216,14 +217,26 @@ async fn secret_reaches_only_those_who_may_change_the_account(fixture: &Fixture,
         assert!(!text.is_empty() && !text.contains(secret), "{line}: {text}");
     }
     fixture.fails("vic", "s3 settings assets", "permission");
+    let (http, token) = (
+        reqwest::Client::builder().no_proxy().build().expect("a client"),
+        fixture.cluster.layout.token("alice").expect("a token"),
+    );
+    let url = format!(
+        "{}/providers/seca.objectstorage/v1beta1/{}",
+        alice.base_url(),
+        account("acme", "assets").path()
+    );
+    assert_eq!(
+        http.get(url).bearer_auth(token.trim()).send().await.expect("a response").headers()["cache-control"],
+        "no-store"
+    );
     let call = json!({ "jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {
         "name": "get", "arguments": { "kind": "s3-account", "name": "assets" },
     } });
     let url = format!("{}{}?tenant=acme&workspace=w", alice.base_url(), rempart_api::assistant::PATH);
-    let request = reqwest::Client::builder().no_proxy().build().expect("a client").post(url).json(&call);
+    let request = http.post(url).json(&call);
     let request = request.header("accept", "application/json, text/event-stream");
-    let response =
-        request.bearer_auth(fixture.cluster.layout.token("alice").expect("a token").trim()).send().await;
+    let response = request.bearer_auth(token.trim()).send().await;
     let text = response.expect("a response").text().await.expect("a body");
     assert!(text.contains("accessKey") && !text.contains(secret), "{text}");
 }

@@ -166,10 +166,14 @@ async fn resource(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequ
         return web_console::serve_index(&settings, request.headers()).await;
     }
     let form = route.as_ref().map(|route| route.target.form());
+    let may_have_secret_key = request.uri().path().contains(rempart_api::Provider::ObjectStorage.name());
     let mut response = with_context(&settings, settings.statuses, form, request, |context, request| {
         answer(context, route, request)
     })
     .await;
+    if may_have_secret_key {
+        response.headers_mut().insert(header::CACHE_CONTROL, header::HeaderValue::from_static("no-store"));
+    }
     if response.status() != StatusCode::UNAUTHORIZED {
         let version = settings.service.cluster_version().0;
         response.headers_mut().insert(rempart_api::settings::CLUSTER_VERSION_HEADER, version.into());

@@ -7,6 +7,7 @@ use rempart_model::{DesiredAccount, ObjectStorageEvent, Removal, gateway_user, i
 use reqwest::Method;
 use serde::Deserialize;
 
+use super::buckets::MIN_OBJECT_BYTES;
 use super::{GatewayBucket, GatewayError, ObjectGateway, unless};
 
 pub(super) const USER: &str = "/admin/user";
@@ -30,6 +31,7 @@ struct GatewayKey {
 struct GatewayQuota {
     enabled: bool,
     max_size: i64,
+    max_objects: i64,
 }
 
 impl ObjectGateway {
@@ -100,13 +102,17 @@ impl ObjectGateway {
             )
             .await?;
         }
-        if !user.user_quota.enabled || u64::try_from(user.user_quota.max_size) != Ok(account.max_bytes) {
-            let size = account.max_bytes.to_string();
+        // The limit on the size does not count empty objects.
+        let limits = [account.max_bytes, account.max_bytes / MIN_OBJECT_BYTES];
+        let GatewayQuota { enabled, max_size, max_objects } = user.user_quota;
+        if !enabled || [max_size, max_objects].map(u64::try_from) != limits.map(Ok) {
+            let [size, objects] = limits.map(|limit| limit.to_string());
             let query = [
                 ("quota", ""),
                 ("uid", uid),
                 ("quota-type", "user"),
                 ("max-size", &size),
+                ("max-objects", &objects),
                 ("enabled", "true"),
             ];
             self.change(Method::PUT, USER, &query).await?;

@@ -18,6 +18,8 @@ use super::{GatewayError, ObjectGateway, REQUEST_TIMEOUT, unless};
 pub(super) const BUCKET: &str = "/admin/bucket";
 /// The gateway answers a purge only when it has deleted every object. If that takes longer, the next attempt continues.
 const PURGE_TIMEOUT: Duration = Duration::from_secs(3600);
+/// The unit in which the gateway counts objects against a quota. Rempart also counts it for an empty object, whose name takes space.
+pub(super) const MIN_OBJECT_BYTES: u64 = 4096;
 /// The bit for object lock in the flags of a bucket.
 const OBJECT_LOCK: u32 = 0x20;
 
@@ -38,7 +40,8 @@ pub(crate) struct GatewayBucket {
 
 #[derive(Debug, Clone, Copy, Default, Deserialize)]
 struct Contents {
-    size: u64,
+    /// The sum of the sizes, each rounded up to [`MIN_OBJECT_BYTES`].
+    size_actual: u64,
     num_objects: u64,
 }
 
@@ -50,7 +53,8 @@ impl GatewayBucket {
         let mut summary = Bucket::default();
         summary.name.clone_from(&self.bucket);
         summary.created_at = Timestamp::deserialize(&self.creation_time).ok();
-        (summary.bytes, summary.objects) = (sane(contents.size), sane(contents.num_objects));
+        summary.objects = sane(contents.num_objects);
+        summary.bytes = sane(contents.size_actual).max(summary.objects.saturating_mul(MIN_OBJECT_BYTES));
         summary
     }
 

@@ -57,7 +57,15 @@ impl ObjectGateway {
                 ));
             }
             match resolve(&endpoint.url).await {
-                Ok(sockets) => admin_sockets.extend(sockets),
+                Ok(sockets) => {
+                    if endpoint.url.scheme() != "https" && sockets.iter().any(|one| !one.ip().is_loopback()) {
+                        let url = &endpoint.url;
+                        report.problems.push(format!(
+                            "The admin API at {url} has no TLS, although it carries secret keys."
+                        ));
+                    }
+                    admin_sockets.extend(sockets);
+                }
                 Err(_) => report.admin_addresses.extend(&earlier.admin_addresses),
             }
         }

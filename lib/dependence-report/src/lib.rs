@@ -170,7 +170,10 @@ pub fn report(question: &ReportRequest) -> Result<Report> {
         warnings,
         without_accounts,
         pictures,
-        resources: Section { rule: "resource".to_owned(), lines: terraform::types(&content.resources) },
+        resources: Section {
+            rule: "resource".to_owned(),
+            lines: terraform::types(&content.resources, question.read_options.method.since_v4()),
+        },
         rules: rules::all(),
         facts: UsedFacts { sha256: question.facts.digest(), all: question.facts.clone() },
     })

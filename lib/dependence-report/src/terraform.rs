@@ -210,14 +210,28 @@ pub(crate) fn missing_hardware(resource: &Resource) -> Option<MissingFeature> {
         .or_else(|| MissingFeature::find(service, &resource.text(attribute), crate::Method::default()))
 }
 
-/// Counts resources by type. Types without an equivalent come first, because they cause lock-in.
-pub(crate) fn types(resources: &[Resource]) -> Vec<TypeLine> {
+/// The types whose equivalent has to be written by hand. They count from the fourth method on.
+const UNTRANSLATED_EQUIVALENTS: [(&str, &str); 9] = [
+    ("aws_s3_bucket", "rempart_object_storage_account"),
+    ("aws_alb", "rempart_network_load_balancer"),
+    ("aws_elb", "rempart_network_load_balancer"),
+    ("aws_lb", "rempart_network_load_balancer"),
+    ("azurerm_lb", "rempart_network_load_balancer"),
+    ("google_compute_forwarding_rule", "rempart_network_load_balancer"),
+    ("aws_nat_gateway", "rempart_internet_nat_gateway_instance"),
+    ("azurerm_nat_gateway", "rempart_internet_nat_gateway_instance"),
+    ("google_compute_router_nat", "rempart_internet_nat_gateway_instance"),
+];
+
+/// Counts resources by type. Types without an equivalent come first, because they cause lock-in. Without `counts_untranslated`, only the
+/// types that [`translate`] writes have one.
+pub(crate) fn types(resources: &[Resource], counts_untranslated: bool) -> Vec<TypeLine> {
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     for resource in resources {
         *counts.entry(&resource.kind).or_default() += 1;
     }
-    let becomes =
-        |name: &str| EQUIVALENTS.iter().find(|(own, _)| *own == name).map(|(_, other)| (*other).to_owned());
+    let known = || EQUIVALENTS.iter().chain(UNTRANSLATED_EQUIVALENTS.iter().filter(|_| counts_untranslated));
+    let becomes = |name: &str| known().find(|(own, _)| *own == name).map(|(_, other)| (*other).to_owned());
     let line = |(name, count): (&str, u64)| TypeLine { name: name.to_owned(), count, becomes: becomes(name) };
     let mut lines: Vec<TypeLine> = counts.into_iter().map(line).collect();
     lines.sort_by_key(|line| (line.becomes.is_some(), std::cmp::Reverse(line.count)));
@@ -238,5 +252,5 @@ pub(crate) fn translate(resources: &[Resource]) -> Vec<(&'static str, String)> {
         return Vec::new();
     }
     blocks::widen(&mut estate);
-    hcl::write(&estate, &types(resources))
+    hcl::write(&estate, &types(resources, false))
 }

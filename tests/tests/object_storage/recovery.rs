@@ -46,6 +46,16 @@ async fn wrong_settings_of_the_gateway_are_named() {
             "{status}"
         );
     }
+    // Only the internal endpoint is contacted. The public one is opened unless those daemons serve the admin API.
+    for (internal, health, open) in
+        [(s3, "healthy", json!(["192.0.2.9:443"])), (admin, "degraded", Value::Null)]
+    {
+        let status = fixture
+            .connect(&json!({ "endpoint": "https://192.0.2.9", "internalEndpoint": internal }), health)
+            .await;
+        assert_eq!(status["openEndpoints"], open);
+    }
+    fixture.connect(&json!({ "adminEndpoints": [closed, admin] }), "degraded").await;
     // The second admin endpoint is enough.
     fixture.create_with_object("assets");
 }
@@ -83,6 +93,11 @@ async fn accounts_converge_after_an_outage_an_election_and_a_restore() {
     assert_eq!(boto3(&second, &["buckets()"]), ["InvalidAccessKeyId"]);
     let status = fixture.gateway_status(|status| status["unknownAccounts"].is_array()).await;
     assert!(fixture.status().contains(status["unknownAccounts"][0].as_str().expect("a user")));
+
+    let info =
+        fixture.ceph.run("radosgw-admin", &["user", "info", "--access-key", key_of(&third)]).expect("a user");
+    let quota = &serde_json::from_str::<Value>(&info).expect("JSON")["user_quota"];
+    assert_eq!([&quota["max_size"], &quota["max_objects"]], [1 << 30, 1 << 18]);
 
     // A change behind Rempart's back is undone.
     let user = boto3(&third, &["s3.list_buckets()['Owner']['ID']"]).remove(0);

@@ -55,6 +55,9 @@ pub struct GatewayArguments {
     /// Region that S3 clients will name (default: us-east-1).
     #[arg(long, value_name = "NAME")]
     pub region: Option<String>,
+    /// Server whose daemons you have disabled, to leave out of the definition from now on.
+    #[arg(long, value_name = "HOST")]
+    pub forget: Option<String>,
 }
 
 /// The settings that all servers of the gateway share. Later releases must be able to read it.
@@ -105,7 +108,12 @@ pub(crate) fn run(arguments: &GatewayArguments, host: &str) -> Result<String, Ce
         address: admin_address,
         subject: config.address.to_string(),
         // Its access log would show secret keys, which the admin API takes in the query.
-        options: &[("rgw_enable_apis", "admin"), ("debug_rgw", "0/0"), ("rgw_thread_pool_size", "32")],
+        options: &[
+            ("rgw_enable_apis", "admin"),
+            ("debug_rgw", "0/0"),
+            ("debug_rgw_access", "0/0"),
+            ("rgw_thread_pool_size", "32"),
+        ],
     };
     [&s3, &admin_api].into_iter().try_for_each(Daemon::check_port)?;
     if count_storage_servers(&admin)? < MIN_REPLICAS {
@@ -214,6 +222,14 @@ fn merge(arguments: &GatewayArguments, stored: Option<GatewayRecord>) -> Result<
             refuse!("specify the URL at which tenants will use S3, such as --url https://s3.example.eu")
         }
     };
+    if let Some(host) = &arguments.forget
+        && record.servers.remove(host).is_none()
+    {
+        refuse!(
+            "{host} is not a server of the gateway; those are: {}",
+            Vec::from_iter(record.servers.into_keys()).join(", ")
+        );
+    }
     record.region = arguments.region.clone().or(record.region);
     if let (Some(chain), Some(key)) = (&arguments.certificate, &arguments.key) {
         record.own_certificate = Some(OwnCertificate::read(chain, key, arguments.ca_certificate.as_deref())?);
@@ -309,7 +325,8 @@ impl Daemon {
             give_to_ceph(&directory)?;
             let frontend = format!("beast {} ssl_certificate={}", self.listener, tls.display());
             for (option, value) in self.options.iter().chain([&("rgw_frontends", frontend.as_str())]) {
-                admin.ceph(&["config", "set", &entity, option, value])?;
+                // Ceph 16 does not know `debug_rgw_access`, but keeps it for the upgrade to a version that does.
+                admin.ceph(&["config", "set", &entity, option, value, "--force"])?;
             }
             systemd::stop("radosgw", &self.id)?;
             files::replace(&self.stamp(), &settings, 0o600)?;

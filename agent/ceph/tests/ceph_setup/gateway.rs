@@ -84,4 +84,6 @@ fn gateway_serves_s3_and_the_admin_api_apart() {
     servers[1].show_disk(&disks[1], &disks[1]);
     servers[1].until("ss -Htln sport = 443 | grep -q .");
     assert_eq!(call_s3(&servers[0], 2, "/photos/a"), "precious");
+    let remaining = servers[0].run(&format!("{GATEWAY} --forget server-2 | jq -c .spec.adminEndpoints"));
+    assert_eq!(remaining, r#"["https://192.0.2.1:7581"]"#);
 }

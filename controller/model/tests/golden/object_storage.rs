@@ -60,7 +60,7 @@ pub(crate) fn commands() -> impl Iterator<Item = Command> {
 
 pub(crate) fn rows(objects: &[Object]) -> [Object; 2] {
     let detail = json!({
-        "keys": [{ "accessKey": "RK1", "createdAt": time(0), "active": true }], "appliedVersion": 1,
+        "keys": [{ "accessKey": "RK1", "createdAt": time(0), "active": true }], "revoked": ["RK0"], "appliedVersion": 1,
         "usage": { "bytes": 3, "objects": 2, "buckets": 1 }, "adoptsKeys": true, "purges": true, "lockedBucket": "b",
     });
     let pool = objects.iter().find(|object| object.spec.kind() == Kind::AddressPool).unwrap();

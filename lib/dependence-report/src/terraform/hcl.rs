@@ -71,7 +71,9 @@ pub(super) fn write(estate: &Estate, types: &[TypeLine]) -> Vec<(&'static str, S
     };
     let missing: Vec<&TypeLine> = types.iter().filter(|line| line.becomes.is_none()).collect();
     if !missing.is_empty() {
-        file.text.push_str("\n# Not translated, because Rempart has no direct equivalent:\n");
+        file.text.push_str(
+            "\n# Not translated, because Rempart has no direct equivalent or they need your decisions:\n",
+        );
         for line in missing {
             // Copy only identifier characters of the type name into the output.
             let name: String =

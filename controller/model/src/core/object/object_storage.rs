@@ -35,6 +35,9 @@ pub struct GatewayReport {
 pub struct AccountDetail {
     /// The access keys, oldest first.
     pub keys: Vec<AccessKey>,
+    /// The IDs of the revoked keys that the gateway may still have. A restore must not adopt them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub revoked: Vec<String>,
     /// The resource version that the gateway is known to have.
     pub applied_version: u64,
     /// The last reported usage.

@@ -37,6 +37,8 @@ pub struct DesiredAccount {
     pub uid: Uuid,
     /// The resource version that this state belongs to.
     pub resource_version: u64,
+    /// The tenant that owns it.
+    pub tenant: String,
     /// The name by which an operator recognises the account at the gateway.
     pub display_name: String,
     /// The limit on the size of the objects.
@@ -61,13 +63,14 @@ impl State {
         Some(DesiredAccount {
             uid: object.uid,
             resource_version: object.resource_version,
+            tenant: urn.tenant().to_owned(),
             display_name: format!("{}/{}/{}", urn.tenant(), urn.workspace(), urn.name()),
             max_bytes: u64::from(spec.quota_gb) << 30,
             max_buckets: spec.max_buckets,
             keys: (!detail.adopts_keys)
                 .then(|| detail.keys.iter().map(|key| key.access_key.clone()).collect()),
             // During a purge, nobody may lock an object between the check for locks and the deletion.
-            is_suspended: self.is_suspended(urn.tenant()) || detail.purges,
+            is_suspended: self.is_suspended(urn.tenant()) || self.is_abandoned_account(urn) || detail.purges,
             removal: object.is_deleting().then_some(if detail.purges {
                 Removal::Purge
             } else {

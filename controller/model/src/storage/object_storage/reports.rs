@@ -22,6 +22,7 @@ impl Tx {
             (Detail::Account(detail), ObjectStorageEvent::Applied(usage)) if !detail.adopts_keys => {
                 (detail.applied_version, detail.usage) = (command.resource_version, Some(*usage));
                 detail.keys.iter_mut().for_each(|key| key.active = true);
+                detail.revoked.clear();
                 if !is_deleting && object.status.state != Phase::Active {
                     object.status.enter(Phase::Active, self.now);
                 }
@@ -29,11 +30,12 @@ impl Tx {
             (Detail::Account(detail), ObjectStorageEvent::KeysFound(found)) if detail.adopts_keys => {
                 // Keys that the backup lacks are newer than those that it has, so they come last.
                 detail.keys.retain(|key| found.contains(&key.access_key));
-                for id in found {
+                for id in found.iter().filter(|id| !detail.revoked.contains(id)) {
                     if detail.keys.len() < MAX_KEYS && detail.keys.iter().all(|key| key.access_key != *id) {
                         detail.keys.push(new_key(id.clone(), self.now));
                     }
                 }
+                detail.keys.iter_mut().for_each(|key| key.active = true);
                 detail.adopts_keys = false;
             }
             (Detail::Account(detail), ObjectStorageEvent::Locked(bucket)) if detail.purges => {

@@ -196,15 +196,51 @@ fn restored_account_takes_the_gateways_keys_and_forgets_its_purge() {
 }
 
 #[test]
-fn guests_reach_s3_under_every_policy() {
+fn restore_does_not_adopt_a_key_whose_revocation_was_waiting() {
     let mut world = World::with_account();
-    let open = "10.0.0.5:443".parse().unwrap();
-    let report = GatewayReport { open_endpoints: [open].into(), ..GatewayReport::default() };
+    let (leaked, kept) = (world.desired().keys.unwrap().remove(0), world.rotate());
+    world.account_event(holding(0, 0));
+    world.workflow(&s3_account(), "revoke-access-key", json!({ "accessKey": leaked })).unwrap();
+    let backup = world.state.clone();
+    world.restore(&backup);
+    world.apply(Command::Resume(ResumeCommand { without: vec!["h1".into()] })).unwrap();
+    world.account_event(KeysFound(vec![leaked, kept.clone()]));
+    assert_eq!(world.desired().keys, Some(vec![kept]));
+}
+
+#[test]
+fn account_is_suspended_when_its_tenant_is_deleted_without_a_suspension() {
+    let mut world = World::new();
+    world.upgrade(6);
+    world.connect_gateway();
+    world.created(&s3_account(), json!({}));
+    for urn in [s3_account(), workspace("w1"), Urn::global(Kind::Tenant, "t1")] {
+        assert!(!world.desired().is_suspended);
+        world.deleted(&urn);
+    }
+    assert!(world.desired().is_suspended);
+}
+
+#[test]
+fn guests_reach_s3_under_every_policy_and_lose_the_admin_api_with_the_servers() {
+    let mut world = World::with_account();
+    let (open, admin) = ("10.0.0.5:443".parse().unwrap(), "198.51.100.5".parse().unwrap());
+    let report = GatewayReport {
+        open_endpoints: [open].into(),
+        admin_addresses: [admin].into(),
+        ..GatewayReport::default()
+    };
     world.gateway_event(&object_gateway(), Checked(report)).unwrap();
-    assert!(
-        world.state.closed_servers().api.contains(&open)
-            && world.state.servers_on("office").api.contains(&open)
-    );
+    for close_servers in [false, true] {
+        let change = serde_json::from_value(json!({ "closeServers": close_servers })).unwrap();
+        world
+            .apply(Command::Network(Box::new(crate::core::command::network::NetworkCommand::Change(change))))
+            .unwrap();
+        let closed = world.state.closed_servers();
+        assert!(closed.api.contains(&open) && closed.public.contains(&admin) == close_servers);
+    }
+    let bridged = world.state.servers_on("office");
+    assert!(bridged.api.contains(&open) && bridged.addresses.contains(&admin));
 }
 
 #[test]

@@ -51,7 +51,7 @@ impl Plan<RevokeAccessKey, ObjectStorageAccountSpec> for Planner<'_> {
 
 impl Plan<PurgeAccount, ObjectStorageAccountSpec> for Planner<'_> {
     fn plan(&mut self, urn: &Urn, _request: &PurgeAccount) -> Result<(), Refusal> {
-        // A tenant is suspended while it is being deleted, so only an operator gets this far then.
+        // The service admits an operator only for such an account, and has checked the permission of any other caller.
         if !self.state().is_abandoned_account(urn) {
             self.authorise(urn, VerbSet::DELETE, "delete")?;
         }
@@ -83,14 +83,14 @@ impl Tx {
         &mut self,
         urn: &Urn,
         action: &str,
-        change: impl FnOnce(&mut Vec<AccessKey>) -> Result<(), Refusal>,
+        change: impl FnOnce(&mut AccountDetail) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
         self.change_account(urn, |detail| match detail.adopts_keys {
             true => Err(Refusal::conflict(message!(
                 "s3.keys-unknown",
                 "the keys of {urn} are being read from the object storage service after a restore; try again in a minute"
             ))),
-            false => change(&mut detail.keys),
+            false => change(detail),
         })?;
         self.notify(urn.tenant(), EventType::CredentialsChanged, &affected(urn, Some(action.to_owned())));
         Ok(())
@@ -98,7 +98,7 @@ impl Tx {
 
     pub(crate) fn add_access_key(&mut self, urn: &Urn, id: &str) -> Result<(), Refusal> {
         let key = new_key(id.to_owned(), self.now);
-        self.change_keys(urn, "add-key", |keys| {
+        self.change_keys(urn, "add-key", |AccountDetail { keys, .. }| {
             if keys.len() >= MAX_KEYS {
                 return Err(Refusal::conflict(message!(
                     "s3.too-many-keys",
@@ -112,12 +112,14 @@ impl Tx {
     }
 
     pub(crate) fn revoke_access_key(&mut self, urn: &Urn, id: &str) -> Result<(), Refusal> {
-        self.change_keys(urn, "revoke-key", |keys| {
+        self.change_keys(urn, "revoke-key", |AccountDetail { keys, revoked, .. }| {
             // The message does not repeat the text, which may be a secret key that was pasted by mistake.
             let why =
                 message!("s3.unknown-key", "is not an access key of this account; its status lists them");
             let position = keys.iter().position(|key| key.access_key == id);
-            keys.remove(position.ok_or_else(|| Refusal::invalid_at("/accessKey", why))?);
+            let key = keys.remove(position.ok_or_else(|| Refusal::invalid_at("/accessKey", why))?);
+            // Nobody has seen the secret of a key that was never active, and leaving those out bounds the list.
+            revoked.extend(key.active.then_some(key.access_key));
             Ok(())
         })
     }
