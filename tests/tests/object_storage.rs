@@ -211,12 +211,15 @@ async fn secret_reaches_only_those_who_may_change_the_account(fixture: &Fixture,
     let status = alice.get(&account("acme", "assets")).await.expect("an account").status.expect("a status");
     assert_eq!([&status["secretKey"], &status["canonicalUserId"]], [secret, owner]);
     for (subject, line) in
-        [("vic", "s3 show assets -o json"), ("alice", "s3 list -o json"), ("vic", "s3 buckets assets")]
+        [("alice", "s3 show assets -o yaml"), ("alice", "s3 list -o json"), ("vic", "s3 buckets assets")]
     {
         let text = stdout_of(&mut fixture.command(subject, line));
         assert!(!text.is_empty() && !text.contains(secret), "{line}: {text}");
     }
     fixture.fails("vic", "s3 settings assets", "permission");
+    let viewed = fixture.cluster.client(1, "vic").expect("a client").get(&account("acme", "assets")).await;
+    let viewed = viewed.expect("an account").status.expect("a status");
+    assert!(viewed["accessKey"].is_string() && viewed["secretKey"].is_null());
     let (http, token) = (
         reqwest::Client::builder().no_proxy().build().expect("a client"),
         fixture.cluster.layout.token("alice").expect("a token"),
@@ -244,8 +247,10 @@ async fn secret_reaches_only_those_who_may_change_the_account(fixture: &Fixture,
 fn rclone_works_with_the_printed_remote(fixture: &Fixture, environment: &str) {
     let (home, remote) = (fixture.dir.path(), fixture.rempart("s3 settings assets --for rclone"));
     std::fs::write(home.join("rclone.conf"), &remote).expect("written");
-    let options =
-        remote.lines().find_map(|line| line.strip_prefix("# Run rclone with: ")).expect("the authority");
+    let options = remote
+        .lines()
+        .find_map(|line| line.strip_prefix("# Before version 1.71, run rclone with: "))
+        .expect("the authority");
     let rclone = format!("rclone --config rclone.conf {options}");
     let script = format!("{rclone} copy assets:photos exported && {rclone} copy exported assets:copies");
     stdout_of(Command::new("sh").env_clear().env("PATH", "/usr/bin").current_dir(home).args(["-c", &script]));

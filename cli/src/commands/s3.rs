@@ -16,6 +16,7 @@ use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::table::{Cell, render};
+use crate::plumbing::workflow::DryRunOption;
 use crate::plumbing::{argument, config, output, quantity, terminal, wait, workflow};
 
 const KIND: Kind = Kind::ObjectStorageAccount;
@@ -34,7 +35,9 @@ Examples: rempart s3 create assets
     #[command(after_help = "\
 Examples: eval \"$(rempart s3 settings assets)\"
           rempart s3 settings assets --for aws >>~/.aws/config
-          rempart s3 settings assets --for rclone >>~/.config/rclone/rclone.conf")]
+          rempart s3 settings assets --for rclone >>~/.config/rclone/rclone.conf
+
+After a rotation, replace the earlier profile or remote instead of appending a second one.")]
     Settings {
         #[command(flatten)]
         account: Account,
@@ -70,6 +73,7 @@ Examples: eval \"$(rempart s3 settings assets)\"
         #[command(flatten)]
         account: Account,
         /// Name of the bucket
+        #[arg(value_name = "NAME")]
         bucket: String,
         /// Enable versioning and object lock, which cannot be turned off again
         #[arg(long)]
@@ -80,6 +84,7 @@ Examples: eval \"$(rempart s3 settings assets)\"
         #[command(flatten)]
         account: Account,
         /// Name of the bucket
+        #[arg(value_name = "NAME")]
         bucket: String,
     },
     /// Delete an account with all its buckets and objects
@@ -90,6 +95,8 @@ Examples: eval \"$(rempart s3 settings assets)\"
         #[arg(long, short)]
         yes: bool,
         #[command(flatten)]
+        dry_run: DryRunOption,
+        #[command(flatten)]
         wait_options: WaitOptions,
     },
 }
@@ -98,7 +105,7 @@ Examples: eval \"$(rempart s3 settings assets)\"
 #[derive(Debug, clap::Args)]
 pub(crate) struct Account {
     /// Name of the account
-    #[arg(value_parser = argument::target)]
+    #[arg(value_name = "ACCOUNT", value_parser = argument::target)]
     name: String,
 }
 
@@ -184,6 +191,12 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
             } else {
                 "Revoked the key."
             });
+            if status(&view)?.keys.is_empty() {
+                session.screen.note(&format!(
+                    "No client can use the account now. To get a new key: rempart s3 rotate-key {}",
+                    urn.name()
+                ));
+            }
             print_keys(session, &view)
         }
         Command::Buckets(account) => {
@@ -207,12 +220,24 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
         Command::DeleteBucket { account, bucket } => {
             let urn = urn_of(account)?;
             let deleted = session.client.delete_bucket(&urn, bucket).await;
-            deleted.map_err(|error| session.failure("delete a bucket of", &urn, &error))?;
+            deleted.map_err(|error| {
+                let failure = session.failure("delete a bucket of", &urn, &error);
+                let hint = format!("To list its buckets: rempart s3 buckets {}", urn.name());
+                if error.status() == Some(404) { failure.next(hint) } else { failure }
+            })?;
             session.screen.note(&format!("Deleted bucket {bucket} of {}.", full_name(&urn)));
             output::for_scripts(session.screen, &json!({ "name": bucket }))
         }
-        Command::Purge { account, yes, wait_options } => {
-            purge(session, &urn_of(account)?, *yes, *wait_options).await
+        Command::Purge { account, yes, dry_run, wait_options } => {
+            let (urn, request) = (urn_of(account)?, Workflow::PurgeAccount(PurgeAccount::default()));
+            // Ask only if the purge can begin.
+            let plan = workflow::plan(session, &urn, &request).await?;
+            if dry_run.dry_run {
+                return workflow::print_plan(session, &plan);
+            }
+            terminal::confirm(session.screen, *yes, &purge_question(session, &urn).await).await?;
+            workflow::execute(session, &urn, &request).await?;
+            await_purge(session, &urn, *wait_options).await
         }
     }
 }
@@ -307,14 +332,19 @@ async fn print_settings(
     })
 }
 
-async fn purge(session: &Session<'_>, urn: &Urn, yes: bool, wait_options: WaitOptions) -> Result<()> {
-    let request = Workflow::PurgeAccount(PurgeAccount::default());
-    // Ask only if the purge can begin.
-    workflow::plan(session, urn, &request).await?;
-    let question =
-        format!("Delete {} with all its buckets and objects? This cannot be undone.", full_name(urn));
-    terminal::confirm(session.screen, yes, &question).await?;
-    workflow::execute(session, urn, &request).await?;
+async fn purge_question(session: &Session<'_>, urn: &Urn) -> String {
+    // An operator may purge an account, but not list it.
+    let contents = session.client.buckets(urn).await.map_or_else(
+        |_| "all its buckets and objects".to_owned(),
+        |list| {
+            let size = quantity::bytes(list.items.iter().map(|bucket| bucket.bytes).sum());
+            format!("{} and {size} of objects", quantity::count(list.items.len(), "bucket"))
+        },
+    );
+    format!("Delete {} with {contents}? This cannot be undone.", full_name(urn))
+}
+
+async fn await_purge(session: &Session<'_>, urn: &Urn, wait_options: WaitOptions) -> Result<()> {
     if !wait_options.no_wait {
         if let Some(why) = await_gateway(session, urn, wait_options).await? {
             return Err(Failure::failed(sanitise(&why)));

@@ -3,6 +3,8 @@
 //! JSON and YAML contain the complete API response, so `rempart apply` accepts them. A list is an array in JSON, and one document per
 //! resource in YAML.
 
+use std::borrow::Cow;
+
 use rempart_api::{Kind, ResourceView, Status, Urn};
 use serde::Serialize;
 use serde_json::json;
@@ -15,6 +17,17 @@ use crate::plumbing::screen::Format;
 use crate::plumbing::screen::{Screen, sanitise};
 use crate::plumbing::table::render;
 
+/// Removes the secret keys of S3 accounts, because people save this output as definitions. `s3 settings` prints them.
+fn without_secret_keys(kind: Kind, views: &[ResourceView]) -> Cow<'_, [ResourceView]> {
+    let mut views = Cow::Borrowed(views);
+    if kind == Kind::ObjectStorageAccount {
+        for status in views.to_mut().iter_mut().filter_map(|view| view.status.as_mut()?.as_object_mut()) {
+            status.remove("secretKey");
+        }
+    }
+    views
+}
+
 /// Prints several resources of one kind.
 pub(crate) fn list(screen: &Screen, kind: Kind, views: &[ResourceView]) -> Result<()> {
     list_across(screen, kind, (views, false))
@@ -26,6 +39,7 @@ pub(crate) fn list_across(
     kind: Kind,
     (views, across): (&[ResourceView], bool),
 ) -> Result<()> {
+    let views = &*without_secret_keys(kind, views);
     match screen.format {
         Format::Table => screen.print(&table(screen, kind, views, across)),
         Format::Json => json(screen, views),
@@ -39,6 +53,7 @@ pub(crate) fn list_across(
 /// Prints one resource. A table is followed by a load balancer's members, by the message of the newest condition, if any, and by the resources that are left
 /// on a draining or failed host.
 pub(crate) fn one(screen: &Screen, kind: Kind, view: &ResourceView) -> Result<()> {
+    let view = &without_secret_keys(kind, std::slice::from_ref(view))[0];
     match screen.format {
         Format::Table => {
             let mut text = table(screen, kind, std::slice::from_ref(view), false);

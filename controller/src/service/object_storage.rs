@@ -145,7 +145,7 @@ impl Service {
             "InvalidBucketName" | "MethodNotAllowed" => invalid().into(),
             "TooManyBuckets" => Refusal::conflict(message!(
                 "s3.too-many-buckets",
-                "the account has reached its limit of buckets; delete one, or raise the limit (maxBuckets)"
+                "the account has reached its limit of buckets; delete one, or raise the limit (rempart s3 set --max-buckets)"
             ))
             .into(),
             _ => error.into(),
@@ -164,12 +164,13 @@ impl Service {
             let why = message!("s3.no-such-bucket", "{urn} has no bucket of that name");
             return Err(Refusal::new(RefusalClass::NotFound, why).into());
         };
-        if Box::pin(gateway.delete_if_empty(bucket)).await? {
+        // The gateway would also delete a bucket that has only the parts of unfinished uploads.
+        if bucket.summary().objects == 0 && Box::pin(gateway.delete_if_empty(bucket)).await? {
             return Ok(());
         }
         let why = message!(
             "s3.bucket-not-empty",
-            "bucket {name} is not empty; delete its objects and their old versions with an S3 client first"
+            "bucket {name} is not empty; delete its objects, their old versions and any unfinished uploads with an S3 client first"
         );
         Err(Refusal::conflict(why).into())
     }

@@ -141,6 +141,11 @@ async fn deletion_of_an_account_or_a_tenant_keeps_the_objects() {
         "s3.create_multipart_upload(Bucket='photos', Key='c') and 1",
     ];
     assert_eq!(boto3(&other, &versions), ["stored", "1", "1"]);
+    let upload = "s3.create_bucket(Bucket='parts') and s3.upload_part(Bucket='parts', Key='a', PartNumber=1, Body=b'x', \
+                  UploadId=s3.create_multipart_upload(Bucket='parts', Key='a')['UploadId']) and 1";
+    assert_eq!(boto3(&other, &[upload]), ["1"]);
+    fixture.fails("alice", "s3 delete-bucket assets parts --tenant globex", "unfinished uploads");
+    fixture.fails("alice", "s3 purge assets --tenant globex", "with 2 buckets and");
     let purge = "s3 purge assets --yes --tenant globex";
     for (is_suspended, answer) in [(true, "UserSuspended"), (false, "5"), (true, "UserSuspended")] {
         fixture.set_suspended("globex", is_suspended).await;

@@ -1,7 +1,7 @@
 //! Adds an object gateway to the servers, as `docs/operating/object-storage.md` does, and calls it as the controllers would.
 
 use super::servers::Rack;
-use super::{Server, assert_refused, await_redundancy, follow};
+use super::{Server, assert_refused, await_redundancy, set_up};
 
 const GATEWAY: &str = "rempart-agent ceph gateway";
 const SECRET: &str = "a-secret-that-no-log-may-show";
@@ -30,7 +30,7 @@ fn gateway_serves_s3_and_the_admin_api_apart() {
     let mut servers: Vec<Server> = (1..=3).map(|number| rack.install(number)).collect();
     let disks: Vec<String> = servers.iter().map(|server| rack.plug_disk(server, "/dev/sdb")).collect();
     assert_refused(&servers[0], GATEWAY, "", "has no monitor");
-    follow("Set up a cluster", &servers);
+    set_up(&servers);
     assert_refused(&servers[0], GATEWAY, "", "specify the URL");
     assert_refused(&servers[0], &format!("{GATEWAY} --url https://s3.example.eu:3300"), "", "uses port 3300");
 

@@ -31,6 +31,13 @@ fn follow(heading: &str, servers: &[Server]) {
     }
 }
 
+fn set_up(servers: &[Server]) {
+    follow("Set up a cluster", servers);
+    if servers[0].run("cat /etc/debian_version").starts_with("13.") {
+        follow("Versions", servers);
+    }
+}
+
 #[track_caller]
 fn assert_refused(server: &Server, command: &str, input: &str, expected: &str) {
     let output = server.attempt(command, input);
@@ -62,14 +69,10 @@ fn cluster_keeps_its_data_while_disks_and_servers_are_replaced() {
     let mut rack = Rack::new();
     let mut servers: Vec<Server> = (1..=3).map(|number| rack.install(number)).collect();
     let disks: Vec<String> = servers.iter().map(|server| rack.plug_disk(server, "/dev/sdb")).collect();
-    let is_debian_13 = servers[0].run("ceph --version; cat /etc/debian_version").contains("\n13.");
     unsuitable_disks_and_addresses_are_refused(&servers[0]);
     first_attempts_fail_halfway(&servers[0]);
 
-    follow("Set up a cluster", &servers);
-    if is_debian_13 {
-        follow("Versions", &servers);
-    }
+    set_up(&servers);
     await_redundancy(&servers[0], 3);
     let replication = "ceph osd pool get rempart all -f json | jq -c '[.size, .min_size, .pg_num]'
                        ceph osd crush rule dump -f json | jq -r '.[].steps[].type // empty'";

@@ -3,13 +3,12 @@
 use std::path::Path;
 
 use super::manifest::Manifest;
-use crate::plumbing::quantity::bytes;
+use crate::plumbing::quantity::{bytes, count};
 
 /// Returns the summary for the terminal.
 pub(super) fn summary(manifest: &Manifest, directory: &Path) -> String {
     let images = manifest.images.iter().map(|image| image.size_bytes);
     let size = manifest.disks.iter().map(|disk| disk.size_bytes).chain(images).sum();
-    let count = |number: usize, noun: &str| format!("{number} {noun}{}", if number == 1 { "" } else { "s" });
     let mut text = format!(
         "{}: {}, {}, {} ({}). Its README.md explains how to start them without Rempart.\n",
         directory.display(),

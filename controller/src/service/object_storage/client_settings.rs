@@ -65,7 +65,9 @@ region = {region}
 access_key_id = {access_key}
 secret_access_key = {secret_key}
 {}",
-            if_private(format!("# Run rclone with: --ca-cert '{ca_file}'\n"))
+            if_private(format!(
+                "override.ca_cert = {ca_file}\n# Before version 1.71, run rclone with: --ca-cert '{ca_file}'\n"
+            ))
         );
         settings.terraform = format!(
             r#"# Create the bucket first, and export the account's environment variables. Terraform needs those for checksums too.

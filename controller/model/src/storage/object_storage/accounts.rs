@@ -109,9 +109,15 @@ impl SpecRules for ObjectStorageAccountSpec {
         Some(Explanation::shared(reason, why))
     }
 
-    fn explain(&self, _state: &State, object: &Object) -> Option<Explanation> {
+    fn explain(&self, state: &State, object: &Object) -> Option<Explanation> {
         let detail = object.account_detail()?;
-        let (reason, why) = if detail.keys.is_empty() {
+        let (reason, why) = if state.is_suspended(object.urn.tenant()) {
+            let why = message!(
+                "s3.suspended",
+                "All requests to this account are refused until the operator lifts the tenant's suspension."
+            );
+            ("TenantSuspended", why)
+        } else if detail.keys.is_empty() {
             (
                 "NoAccessKey",
                 message!("s3.no-key", "The account has no access key. Rotate its key to get one."),
@@ -125,6 +131,10 @@ impl SpecRules for ObjectStorageAccountSpec {
     }
 
     fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {
+        if change.urn.kind() == Kind::Tenant {
+            let accounts = state.of_tenant(Kind::ObjectStorageAccount, change.urn.name());
+            return accounts.map(|account| account.urn.clone()).collect();
+        }
         let [before, after] = [&change.before, &change.after].map(|version| {
             let gateway = version.as_deref().filter(|object| object.urn.kind() == Kind::ObjectGateway)?;
             Some((&gateway.spec, is_unavailable(gateway)))

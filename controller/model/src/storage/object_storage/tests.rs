@@ -142,7 +142,7 @@ fn workspace_and_tenant_never_purge_an_account() {
     let mut world = World::with_account();
     assert!(world.workflow(&workspace("w1"), "delete", json!({})).is_err());
     world.suspend(true);
-    assert!(world.desired().is_suspended);
+    assert!(world.desired().is_suspended && world.account_reason() == "TenantSuspended");
     world.deleted(&Urn::global(Kind::Tenant, "t1"));
     while world.apply(Command::WindDown(WindDownCommand { tenant: "t1".into() })).is_ok() {}
     assert_eq!(world.desired().removal, Some(Removal::WhenEmpty));
@@ -166,6 +166,17 @@ fn purge_needs_the_permission_to_delete_and_ends_at_a_lock() {
     let desired = world.desired();
     assert_eq!((desired.removal, desired.is_suspended), (Some(Removal::WhenEmpty), false));
     assert!(world.explanation(&s3_account()).unwrap().tenant.contains("bucket vault"));
+}
+
+#[test]
+fn purge_is_refused_while_backups_use_the_account() {
+    let mut world = World::with_account();
+    let (bucket, key) = (in_workspace(Kind::BackupBucket, "mine"), world.desired().keys.unwrap().remove(0));
+    world.created(&bucket, json!({ "place": "s3://backups", "endpoint": "https://s3.example.eu", "accessKeyId": key, "secretAccessKey": "b" }));
+    let refusal = world.workflow(&s3_account(), "purge", json!({})).unwrap_err();
+    assert!(refusal.detail.contains("backup-buckets/mine"), "{refusal:?}");
+    world.deleted(&bucket);
+    world.workflow(&s3_account(), "purge", json!({})).unwrap();
 }
 
 #[test]

@@ -7,9 +7,10 @@ use rempart_api::{Kind, Phase, Timestamp, Urn};
 use uuid::Uuid;
 
 use crate::core::command::BatchStep;
-use crate::core::object::{AccountDetail, Detail, EventType};
+use crate::core::object::{AccountDetail, Detail, EventType, Object};
 use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::core::state::permissions::VerbSet;
 use crate::core::tx::{Deletion as _, Tx};
@@ -29,6 +30,23 @@ pub(super) fn new_key(id: String, now: Timestamp) -> AccessKey {
 }
 
 impl State {
+    /// Returns a backup bucket of the account's tenant, or a backup target, that uses a key of the account.
+    fn backup_destination_in<'a>(&'a self, account: &'a Object) -> Option<&'a Urn> {
+        let keys = &account.account_detail()?.keys;
+        let buckets = self.of_tenant(Kind::BackupBucket, account.urn.tenant());
+        let mut destinations =
+            buckets.chain(self.of_kind(Kind::BackupTarget)).filter(|one| !one.is_deleting());
+        let found = destinations.find(|destination| {
+            let id = match &destination.spec {
+                Spec::BackupBucket(bucket) => Some(&bucket.access_key_id),
+                Spec::BackupTarget(target) => target.access_key_id.as_ref(),
+                _ => None,
+            };
+            keys.iter().any(|key| Some(&key.access_key) == id)
+        });
+        Some(&found?.urn)
+    }
+
     /// Returns whether an account belongs to a tenant that is being deleted. Only an operator can purge it then.
     pub fn is_abandoned_account(&self, account: &Urn) -> bool {
         self.get(&Urn::global(Kind::Tenant, account.tenant())).is_some_and(|tenant| tenant.is_deleting())
@@ -56,6 +74,12 @@ impl Plan<PurgeAccount, ObjectStorageAccountSpec> for Planner<'_> {
             self.authorise(urn, VerbSet::DELETE, "delete")?;
         }
         let account = self.state().get(urn).cloned().ok_or_else(|| Refusal::not_found(urn))?;
+        if let Some(destination) = self.state().backup_destination_in(&account) {
+            return Err(Refusal::conflict(message!(
+                "s3.holds-backups",
+                "{urn} holds the backups of {destination}; delete that first if they may be lost"
+            )));
+        }
         self.depend_on(&account);
         self.push(BatchStep::Purge(urn.clone()))
     }
@@ -114,8 +138,10 @@ impl Tx {
     pub(crate) fn revoke_access_key(&mut self, urn: &Urn, id: &str) -> Result<(), Refusal> {
         self.change_keys(urn, "revoke-key", |AccountDetail { keys, revoked, .. }| {
             // The message does not repeat the text, which may be a secret key that was pasted by mistake.
-            let why =
-                message!("s3.unknown-key", "is not an access key of this account; its status lists them");
+            let why = message!(
+                "s3.unknown-key",
+                "is not an access key of this account; list them with rempart s3 keys"
+            );
             let position = keys.iter().position(|key| key.access_key == id);
             let key = keys.remove(position.ok_or_else(|| Refusal::invalid_at("/accessKey", why))?);
             // Nobody has seen the secret of a key that was never active, and leaving those out bounds the list.
