@@ -149,8 +149,9 @@ pub struct State {
     pub(crate) sessions: OrdSet<(Name, Uuid)>,
     /// (expiry, uid) of every session.
     pub(crate) session_expiries: OrdSet<(Timestamp, Uuid)>,
-    /// (tenant, subject, workspace, assignment) of every subject that a role assignment names, `*` among them, and of every
-    /// workspace that it is for; empty where it is for all of the tenant.
+    /// (subject, tenant, workspace, assignment) of every subject that a role assignment names, `*` among them, and of every
+    /// workspace that it is for; empty where it is for all of the tenant. The subject comes first, so that the time of an outsider's
+    /// lookup does not depend on the tenant.
     pub(crate) assigned: OrdSet<(Name, Name, Name, Urn)>,
     /// Compiled permissions of each role.
     pub(crate) permissions: OrdMap<Urn, Arc<Permissions>>,

@@ -16,7 +16,6 @@ use rempart_api::{Kind, Provider, Urn};
 
 use crate::core::message::Message;
 use crate::core::object::Object;
-use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::core::state::permissions::{Permissions, VerbSet, names_of};
 pub use system::system_roles;
@@ -217,10 +216,7 @@ impl State {
 
     /// Whether `subject` is one of the tenant's owners.
     pub fn owns(&self, tenant: &str, subject: &str) -> bool {
-        match self.get(&Urn::global(Kind::Tenant, tenant)).map(|tenant| &tenant.spec) {
-            Some(Spec::Tenant(tenant)) => tenant.owners.iter().any(|owner| owner == subject),
-            _ => false,
-        }
+        self.lookups.tenants_by_owner.contains_entry(subject.into(), Urn::global(Kind::Tenant, tenant))
     }
 
     /// The resource a path names, looking in the shared catalogue for kinds that alias it.

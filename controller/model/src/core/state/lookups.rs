@@ -33,6 +33,8 @@ pub(crate) struct Lookups {
     pub(crate) networks_by_provider: MultiIndex<Name>,
     pub(crate) backups_by_volume: MultiIndex<Uuid>,
     pub(crate) backups_by_schedule: MultiIndex<Urn>,
+    /// Tenants by their owners. Looking up the tenant instead would show an outsider, by the time it takes, whether that exists.
+    pub(crate) tenants_by_owner: MultiIndex<Name>,
 }
 
 /// All that a host contributes to the hardware baseline. A fleet has few classes, however many hosts it has.
@@ -62,6 +64,7 @@ impl State {
                 }
             }
             Kind::ProviderNetwork | Kind::ObjectGateway => self.servers_changed = self.applied_index,
+            Kind::Tenant => lookups.tenants_by_owner.update(versions, owners),
             Kind::Network => lookups.networks_by_provider.update(versions, provider_network),
             Kind::LoadBalancer | Kind::NatGateway => lookups.services_by_host.update(versions, service_hosts),
             Kind::RouteTable => lookups.custom_tables_by_network.update(versions, network_if_custom),
@@ -134,6 +137,11 @@ fn public_addresses(object: &Object) -> Vec<IpAddr> {
 fn routed_blocks(object: &Object) -> Vec<Option<CidrBlock>> {
     let Detail::Host(host) = &object.detail else { return Vec::new() };
     host.uplink.routed_blocks.iter().map(|block| CidrBlock::parse_any(block).ok()).collect()
+}
+
+fn owners(object: &Object) -> Vec<Name> {
+    let Spec::Tenant(tenant) = &object.spec else { return Vec::new() };
+    tenant.owners.iter().map(|owner| owner.as_str().into()).collect()
 }
 
 fn provider_network(object: &Object) -> Vec<Name> {

@@ -38,6 +38,11 @@ impl<K: Ord + Clone> MultiIndex<K> {
         self.get(key).next().is_some()
     }
 
+    /// Returns whether the object `urn` has `key`.
+    pub(crate) fn contains_entry(&self, key: K, urn: Urn) -> bool {
+        self.0.contains(&(key, urn))
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

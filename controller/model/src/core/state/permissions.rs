@@ -239,7 +239,7 @@ pub(super) fn entries<'a>(
     }
     assignment.subs.iter().flat_map(move |subject| {
         let (tenant, subject) = (tenant.clone(), Name::from(subject.as_str()));
-        let entry = move |workspace: &str| (tenant.clone(), subject.clone(), workspace.into(), urn.clone());
+        let entry = move |workspace: &str| (subject.clone(), tenant.clone(), workspace.into(), urn.clone());
         places.clone().into_iter().map(entry)
     })
 }

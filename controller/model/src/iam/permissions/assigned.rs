@@ -44,8 +44,8 @@ impl State {
         let (tenant, subject) = (Name::from(tenant), Name::from(subject));
         let workspace = workspace.map(Name::from);
         let from = workspace.clone().unwrap_or_default();
-        let first = (tenant.clone(), subject.clone(), from, Urn::global(Kind::Region, ""));
-        let all = self.assigned.range(first..).take_while(move |(key_tenant, key_subject, at, _)| {
+        let first = (subject.clone(), tenant.clone(), from, Urn::global(Kind::Region, ""));
+        let all = self.assigned.range(first..).take_while(move |(key_subject, key_tenant, at, _)| {
             *key_tenant == tenant
                 && *key_subject == subject
                 && workspace.as_ref().is_none_or(|workspace| at == workspace)
