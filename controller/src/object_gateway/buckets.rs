@@ -21,7 +21,7 @@ const PURGE_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The unit in which the gateway counts objects against a quota. Rempart also counts it for an empty object, whose name takes space.
 pub(super) const MIN_OBJECT_BYTES: u64 = 4096;
 /// The bit for object lock in the flags of a bucket.
-const OBJECT_LOCK: u32 = 0x20;
+const OBJECT_LOCK: u64 = 0x20;
 
 /// A bucket, as the admin API shows it.
 #[derive(Debug, Deserialize)]
@@ -107,7 +107,7 @@ impl ObjectGateway {
         let instance: serde_json::Value = self.read(PATH, &[("key", &key)]).await?;
         let flags = instance["data"]["bucket_info"]["flags"].as_u64();
         let flags = flags.ok_or_else(|| GatewayError::Unreadable(format!("GET {PATH}")))?;
-        Ok(flags & u64::from(OBJECT_LOCK) != 0)
+        Ok(flags & OBJECT_LOCK != 0)
     }
 
     /// Returns the name of a bucket that has object lock and objects.

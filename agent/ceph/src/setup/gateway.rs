@@ -75,7 +75,7 @@ struct GatewayRecord {
 
 /// One of a server's two daemons.
 struct Daemon {
-    /// Its name in Ceph, without `client.`.
+    /// The cephx user ID, without the prefix `client.`.
     id: String,
     /// The listener, as an option of RGW's front end.
     listener: String,

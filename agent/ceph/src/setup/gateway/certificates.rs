@@ -30,7 +30,7 @@ pub(super) struct Identity {
 #[derive(Serialize, Deserialize)]
 pub(super) struct OwnCertificate {
     pub(super) identity: Identity,
-    /// Its authority, unless that is a public one.
+    /// The CA certificate in PEM, or `None` if a public CA issued the certificate.
     pub(super) authority: Option<String>,
 }
 

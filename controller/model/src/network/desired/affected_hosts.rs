@@ -23,9 +23,7 @@ impl State {
         let mut networks: BTreeSet<Urn> = versions().flat_map(|object| self.networks_with(object)).collect();
         if change.urn.kind() == Kind::Host {
             // Every bridged network lists the addresses of all hosts.
-            networks.extend(
-                self.provider_networks().flat_map(|(name, _)| self.networks_bridged_to(name)).cloned(),
-            );
+            networks.extend(self.all_bridged_networks().cloned());
         }
         let mut affected = BTreeSet::new();
         for network in networks {
@@ -83,14 +81,15 @@ impl State {
                 self.of_tenant(Kind::Network, object.urn.name()).map(|network| network.urn.clone()).collect()
             }
             Kind::ProviderNetwork => self.networks_bridged_to(object.urn.name()).cloned().collect(),
-            Kind::ObjectGateway => self
-                .provider_networks()
-                .flat_map(|(name, _)| self.networks_bridged_to(name))
-                .cloned()
-                .collect(),
+            Kind::ObjectGateway => self.all_bridged_networks().cloned().collect(),
             Kind::Host => self.networks_on(object.urn.name()).into_keys().collect(),
             _ => BTreeSet::new(),
         }
+    }
+
+    /// Returns the networks that are bridged to any provider network.
+    fn all_bridged_networks(&self) -> impl Iterator<Item = &Urn> {
+        self.provider_networks().flat_map(|(name, _)| self.networks_bridged_to(name))
     }
 }
 
