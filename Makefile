@@ -82,6 +82,11 @@ packages: web ## Build the Debian packages, with checksums and SBOMs (PGO=1 buil
 	programs=$(or $(PROGRAMS),$$($(call build_optimised,$(PACKAGED:%=--bin=%)))) && \
 	scripts/packages "$$programs" $(TARGET)/packages
 
+.PHONY: controller-image
+controller-image: web ## Build the container image of the Helm chart, and print its path (PGO and PROGRAMS as for packages)
+	programs=$(or $(PROGRAMS),$$($(call build_optimised,--bin=rempart-controller))) && \
+	REMPART_CONTROLLER=$$programs/rempart-controller images/build controller $(TARGET)/images
+
 # ENGINE=PATH: a source tree or an installation of llama.cpp. The default, conda-forge's build, uses few of a modern CPU's instructions.
 ENGINE_PATH := $(patsubst ~/%,$(HOME)/%,$(ENGINE))
 .PHONY: endpoint-image

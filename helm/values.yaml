@@ -20,6 +20,10 @@ settings:
 # A secret of type kubernetes.io/tls, to enable HTTPS.
 tlsSecret: ""
 
+# Secrets whose keys become environment variables, and files in /run/rempart/files.
+environmentSecret: ""
+filesSecret: ""
+
 storage:
   size: 50Gi
   className: ""

@@ -1,21 +1,23 @@
 #!/bin/sh
 # Entry point of a controller pod. `identity` provisions the controller's identity once and stores it on the volume, so a renamed
-# or
-# upgraded pod remains the same controller. `run` starts the controller.
+# or upgraded pod remains the same controller. `run` starts the controller.
 #
 #   VOLUME      the pod's volume
 #   FOUNDING    the bootstrap secret (foundingSecret), if it still exists
 #   ORDINAL     the pod's ordinal, or its name
 #   ADDRESSES   the controllers' addresses, in pod order
-#   TLS         certificate and key of the REST API, if it uses HTTPS
+#   SECRETS     the directories tls (tlsSecret) and files (filesSecret), if they are configured
+#   PRIVATE     a directory in memory, for copies of those
 set -eu
 
 identity=$VOLUME/identity
 ordinal=${ORDINAL##*-}
 
 give_identity() {
-    # fsGroup makes the volume group-accessible, which the keys and Postgres do not allow.
-    [ ! -e "$identity" ] || chmod -R go= "$identity"
+    # A kubelet or storage driver that applies fsGroup again makes all files group-writable, which the keys and Postgres do not allow.
+    for directory in "$identity" "$VOLUME/data"; do
+        [ ! -e "$directory" ] || chmod -R go= "$directory"
+    done
     [ ! -e "$identity/cluster.json" ] || return 0
     token=$FOUNDING/token-$ordinal
     if [ -e "$token" ]; then
@@ -31,7 +33,7 @@ give_identity() {
         mv "$identity.new" "$identity"
     else
         echo "This volume is empty, and the pod has no identity. For a new cluster, create the bootstrap secret (foundingSecret). If the" \
-            "volume was lost, replace this controller with rempart cluster replace; see helm/README.md." >&2
+            "volume was lost, follow \"Replace a lost volume\" in the chart's README.md." >&2
         exit 1
     fi
 }
@@ -46,11 +48,12 @@ run() {
         peers=$peers${peers:+,}$peer=$address
         place=$((place + 1))
     done
-    if [ -n "${TLS:-}" ]; then
-        # Kubernetes makes secrets group-readable, and the controller refuses a key that others can read.
-        (umask 077 && cat "$TLS/tls.key" >"$VOLUME/tls.key")
-        export REMPART_HTTP_TLS_CERT="$TLS/tls.crt" REMPART_HTTP_TLS_KEY="$VOLUME/tls.key"
-    fi
+    # Kubernetes makes secrets group-readable, and the controller refuses a key that others can read.
+    for secret in "$SECRETS"/*/*; do
+        [ ! -f "$secret" ] || install -D -m 0600 "$secret" "$PRIVATE/${secret#"$SECRETS"/}"
+    done
+    # Charts before 0.5.0 kept that copy on the volume.
+    rm -f "$VOLUME/tls.key"
     exec rempart-controller run --cluster-dir "$identity" --data-dir "$VOLUME/data" --replica-id "$id" --peers "$peers"
 }
 

@@ -24,7 +24,11 @@ spec:
         checksum/settings: {{ toJson .Values.settings | sha256sum }}
     spec:
       automountServiceAccountToken: false
-      # Transferring leadership and flushing to Postgres take at most 40 s.
+      # Otherwise a service named rempart-smtp, for example, would set variables with the prefix of the controller's settings.
+      enableServiceLinks: false
+      # The first process of a container ignores SIGTERM unless it has a handler, and must reap the orphans of a killed Postgres.
+      shareProcessNamespace: true
+      # After preStop, transferring leadership and flushing to Postgres take at most 40 s.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -66,8 +70,11 @@ spec:
             - { name: REMPART_HTTP_LISTEN, value: "0.0.0.0:8080" }
             - { name: REMPART_INTERNAL_LISTEN, value: "0.0.0.0:7080" }
             - { name: REMPART_METRICS_LISTEN, value: "0.0.0.0:9464" }
+            - { name: SECRETS, value: /secrets }
+            - { name: PRIVATE, value: /run/rempart }
             {{- if .Values.tlsSecret }}
-            - { name: TLS, value: /tls }
+            - { name: REMPART_HTTP_TLS_CERT, value: /run/rempart/tls/tls.crt }
+            - { name: REMPART_HTTP_TLS_KEY, value: /run/rempart/tls/tls.key }
             {{- end }}
             - { name: REMPART_CONTROLLER_CONFIG, value: /chart/controller.toml }
           volumeMounts: &mounts
@@ -75,8 +82,12 @@ spec:
             - { name: chart, mountPath: /chart, readOnly: true }
             - { name: founding, mountPath: /founding, readOnly: true }
             - { name: tmp, mountPath: /tmp }
+            - { name: private, mountPath: /run/rempart }
             {{- if .Values.tlsSecret }}
-            - { name: tls, mountPath: /tls, readOnly: true }
+            - { name: tls, mountPath: /secrets/tls, readOnly: true }
+            {{- end }}
+            {{- if .Values.filesSecret }}
+            - { name: files, mountPath: /secrets/files, readOnly: true }
             {{- end }}
           securityContext: &confined
             allowPrivilegeEscalation: false
@@ -88,10 +99,15 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: ["/bin/sh", "/chart/controller.sh", "run"]
           env: *environment
+          {{- with .Values.environmentSecret }}
+          envFrom: [{ secretRef: { name: {{ . | quote }} } }]
+          {{- end }}
           ports:
             - { name: api, containerPort: 8080 }
             - { name: internal, containerPort: 7080 }
             - { name: metrics, containerPort: 9464 }
+          # Services keep sending new connections for a moment after the pod's deletion has begun.
+          lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
           # Ready: a leader is reachable, all acknowledged entries are applied, and Postgres accepts writes.
           readinessProbe:
             httpGet: { path: /readyz, port: api, scheme: {{ ternary "HTTPS" "HTTP" (ne .Values.tlsSecret "") }} }
@@ -118,6 +134,12 @@ spec:
           secret: { secretName: {{ .Values.foundingSecret | quote }}, optional: true, defaultMode: 0400 }
         - name: tmp
           emptyDir: {}
+        - name: private
+          emptyDir: { medium: Memory }
+        {{- with .Values.filesSecret }}
+        - name: files
+          secret: { secretName: {{ . | quote }}, defaultMode: 0400 }
+        {{- end }}
         {{- if .Values.tlsSecret }}
         - name: tls
           secret: { secretName: {{ .Values.tlsSecret | quote }}, defaultMode: 0400 }

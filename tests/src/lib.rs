@@ -20,7 +20,9 @@ mod tenant_cli;
 pub use browser::{Browser, BrowserResponse};
 pub use internet::Internet;
 pub use lab::{Lab, instance, lab_host, volume};
-pub use namespace::{has_own_mounts, has_own_network, has_own_network_and_mounts};
+pub use namespace::{
+    has_own_mounts, has_own_network, has_own_network_and_mounts, has_own_network_and_mounts_after,
+};
 pub use released::released_programs;
 pub use rempart_lab::*;
 pub use rng::{SeededRng, test_seed};

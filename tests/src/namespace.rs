@@ -27,6 +27,14 @@ pub fn has_own_network(prepare: impl FnOnce()) -> bool {
 
 /// Does the same with both a network and a mount namespace.
 pub fn has_own_network_and_mounts() -> bool {
+    has_own_network_and_mounts_after(|| {})
+}
+
+/// Like [`has_own_network_and_mounts`], and runs `prepare` beforehand, outside the namespaces.
+pub fn has_own_network_and_mounts_after(prepare: impl FnOnce()) -> bool {
+    if std::env::var_os(IN_NAMESPACE_VARIABLE).is_none() {
+        prepare();
+    }
     is_unshared(&["--net", "--mount"])
 }
 
