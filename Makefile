@@ -87,6 +87,11 @@ controller-image: web ## Build the container image of the Helm chart, and print 
 	programs=$(or $(PROGRAMS),$$($(call build_optimised,--bin=rempart-controller))) && \
 	REMPART_CONTROLLER=$$programs/rempart-controller images/build controller $(TARGET)/images
 
+.PHONY: drivers-image
+drivers-image: setup ## Build the container image of the CSI driver, and print its path (PROGRAMS as for packages)
+	$(if $(PROGRAMS),,$(CARGO) build --release --locked -p rempart-kubernetes)
+	REMPART_KUBERNETES=$(or $(PROGRAMS),$(TARGET)/release)/rempart-kubernetes images/build kubernetes-drivers $(TARGET)/images
+
 # ENGINE=PATH: a source tree or an installation of llama.cpp. The default, conda-forge's build, uses few of a modern CPU's instructions.
 ENGINE_PATH := $(patsubst ~/%,$(HOME)/%,$(ENGINE))
 .PHONY: endpoint-image
@@ -161,6 +166,7 @@ STORAGE ?= local
 WITH_MODEL := $(filter-out 0 no false,$(AI))
 
 .PHONY: demo
+demo: BUILD += --exclude rempart-kubernetes
 demo: known-storage as-root build ## Start a local Rempart cluster and create two instances for a tenant (IMAGE=debian; STORAGE=ceph shows a failover; AI=1 serves a language model)
 	$(if $(WITH_MODEL),scripts/test-tools models)
 	@$(TARGET)/debug/rempart-demo up --image $(IMAGE) --storage $(STORAGE) $(if $(WITH_MODEL),--ai)

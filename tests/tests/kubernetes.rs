@@ -1,7 +1,8 @@
-//! Tests Rempart on Kubernetes. All but `rendering` need a cluster, and run in soak parts.
+//! Tests Rempart on Kubernetes, and Kubernetes on Rempart. The tests with a cluster run in soak parts.
 
 mod chart;
 mod cluster;
+mod csi;
 mod rendering;
 
 /// Returns the blocks of commands in a section of a guide.

@@ -138,13 +138,14 @@ impl Kubernetes {
         self.run(&format!("ip route add {subnet} via {}", self.address(node)));
     }
 
-    /// Gives all nodes the images of an archive, as a registry would, with `repository` before their names.
+    /// Gives all nodes the images of an archive, as a registry would, with `repository` before their bare names.
     pub(super) fn import(&self, archive: &Path, repository: &str) {
         self.run(&format!("cp {} import.tar", archive.display()));
         let names = self.run("tar -xOf import.tar manifest.json | jq -r '.[].RepoTags[]'");
         for node in 1..=self.nodes.len() {
             self.on_node(node, "ctr -n k8s.io images import /shared/import.tar");
-            for name in names.lines() {
+            // A name without a repository gets a default one.
+            for name in names.lines().filter(|name| !name.contains('/')) {
                 let imported = format!("$(ctr -n k8s.io images list -q | grep -F /library/{name})");
                 self.on_node(
                     node,
@@ -155,8 +156,8 @@ impl Kubernetes {
         self.run("rm import.tar");
     }
 
-    /// Runs a script in the nodes' network, as the cluster's administrator. Returns its output, or its errors if it fails.
-    pub(super) fn try_run(&self, script: &str) -> Result<String, String> {
+    /// Returns a shell in the nodes' network, for the cluster's administrator.
+    fn shell(&self, script: &str) -> Command {
         let programs = rempart_tests::binary("rempart").expect("it is built").with_file_name("");
         let mut shell = Command::new("nsenter");
         shell
@@ -164,7 +165,19 @@ impl Kubernetes {
             .args(["bash", "-euo", "pipefail", "-c", script]);
         shell.current_dir(self.dir()).env_clear().env("HOME", self.dir()).env("REPOSITORY", repository());
         shell.env("PATH", format!("{}:{}", programs.display(), std::env::var("PATH").unwrap_or_default()));
-        let output = shell.env("KUBECONFIG", self.dir().join("node-1/etc/kubernetes/admin.conf")).output();
+        shell.env("KUBECONFIG", self.dir().join("node-1/etc/kubernetes/admin.conf"));
+        shell
+    }
+
+    /// Starts a program that acts as the administrator.
+    pub(super) fn spawn(&self, name: &str, command: &str) -> Daemon {
+        Daemon::spawn(name, self.shell(&format!("exec {command}")), &self.dir().join(format!("{name}.log")))
+            .expect("it starts")
+    }
+
+    /// Runs a script as the administrator. Returns its output, or its errors if it fails.
+    pub(super) fn try_run(&self, script: &str) -> Result<String, String> {
+        let output = self.shell(script).output();
         let output = output.expect("bash runs");
         let text = String::from_utf8_lossy(&output.stdout).trim().to_owned();
         if output.status.success() { Ok(text) } else { Err(text + &String::from_utf8_lossy(&output.stderr)) }
@@ -201,7 +214,8 @@ impl Drop for Kubernetes {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let report = "kubectl --request-timeout 20s get -A nodes,pods,pvc -o wide; kubectl events --types Warning | tail -n 25
-                for pod in $(kubectl get pods -o name); do kubectl logs --all-containers --prefix --tail 25 $pod || true; done";
+                for pod in $(kubectl get pods -o name); do kubectl logs --all-containers --prefix --tail 25 $pod || true; done
+                kubectl -n kube-system logs -l app.kubernetes.io/name=rempart-csi --all-containers --prefix --tail 15";
             eprintln!("{}", self.try_run(report).unwrap_or_else(|errors| errors));
         }
         (1..=self.nodes.len()).for_each(|node| self.power_off(node));

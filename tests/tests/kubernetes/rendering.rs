@@ -42,6 +42,39 @@ fn chart_renders_valid_manifests() {
         let why = render(&["--set", invalid]).expect_err(invalid);
         assert!(why.contains(expected), "{invalid}: {why}");
     }
+    validate(&rendered);
+}
+
+#[test]
+fn csi_chart_names_missing_values_and_renders_valid_manifests() {
+    if !require_program("helm") {
+        return;
+    }
+    let chart = format!("{CHART}/csi");
+    let required = [
+        "rempart.server=https://cloud.example",
+        "rempart.serviceAccount=acme/csi",
+        "rempart.privateKeyId=2027",
+        "rempart.workspace=shop",
+        "rempart.cluster=shop",
+        "sidecars.repository=registry.example/sig-storage",
+    ];
+    let render = |values: &[&str]| {
+        tool("helm", &["template", "csi", &chart, "--kube-version", "1.34", "--set", &values.join(",")])
+    };
+    for omitted in required {
+        let why = render(&required.into_iter().filter(|value| *value != omitted).collect::<Vec<_>>())
+            .expect_err(omitted);
+        assert!(why.contains(&format!("Set {}", omitted.split('=').next().unwrap_or_default())), "{why}");
+    }
+    let classes = ["storageClasses.rempart=null", "storageClasses.fast.sku=le5k"];
+    let rendered = render(&[&required[..], &classes].concat()).expect("it renders");
+    let classes = documents(&rendered).into_iter().filter(|one| one["kind"] == "StorageClass");
+    assert_eq!(classes.map(|class| class["parameters"]["sku"].clone()).collect::<Vec<_>>(), ["le5k"]);
+    validate(&rendered);
+}
+
+fn validate(rendered: &str) {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("rendered.yaml");
     fs::write(&file, rendered).expect("written");

@@ -94,6 +94,7 @@ const CRATES: &[(&str, &[&str])] = &[
         ],
     ),
     ("rempart-terraform", &["rempart-api", "rempart-tls-verifier"]),
+    ("rempart-kubernetes", &["rempart-api", "rempart-daemon"]),
     ("rempart-lab", &["rempart-agent", "rempart-api", "rempart-ceph"]),
     ("rempart-demo", &["rempart-api", "rempart-lab"]),
     // The tests run the other crates as programs and compare their responses with the model. The simulated fleet links the agent
@@ -109,7 +110,8 @@ const CRATES: &[(&str, &[&str])] = &[
             "rempart-lab",
             "rempart-model",
             "rempart-proto",
-            // Only for its protocol types; the provider is started as a program.
+            // Only for their protocol types; both are started as programs.
+            "rempart-kubernetes",
             "rempart-terraform",
         ],
     ),

@@ -1,0 +1,7 @@
+//! The drivers of a Kubernetes cluster whose nodes are Rempart instances.
+//!
+//! They are ordinary clients of the public API. `docs/design/0071-csi-driver.md` explains the design.
+
+mod cluster;
+pub mod csi;
+pub mod workspace;

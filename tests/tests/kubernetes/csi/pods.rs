@@ -1,0 +1,256 @@
+//! Runs the chart `helm/csi` with the upstream sidecars. The workers are Rempart guests on two hosts, and the control plane is a node
+//! in namespaces on their external network.
+
+use std::process::Command;
+
+use rempart_api::Kind;
+use rempart_tests::{
+    ROUTER, binary, built_image, instance, repository, require_program, run, until_some, volume,
+};
+use serde_json::{Value, json};
+
+use super::{Node, create_account, install_step, start_nodes};
+use crate::kubernetes::cluster::{JOIN_TOKEN, Kubernetes, Lan, TIMEOUT, cached_archive};
+use crate::traffic::fixture::Fixture;
+
+/// The volumes of the pod, by claim: a file of each file system, and the raw device.
+const FILES: &str = "/ext4/file /xfs/file /dev/raw";
+
+fn build_images() -> std::path::PathBuf {
+    Kubernetes::prepare();
+    let mut build = Command::new(repository().join("images/build"));
+    build
+        .arg("kubernetes-drivers")
+        .env("REMPART_KUBERNETES", binary("rempart-kubernetes").expect("it is built"));
+    run(&mut build).expect("the driver's image");
+    built_image("csi-sidecars").expect("the sidecars' images");
+    built_image("kubernetes-guest").expect("the workers' image")
+}
+
+/// Lets pods reach Rempart's API at the router's address, and the API server reach the kubelets at their private addresses.
+async fn route(fixture: &Fixture, cluster: &Kubernetes, workers: &[Node]) -> String {
+    let port = fixture.cluster.layout.ports[0].0;
+    fixture.external.forward_port(port).expect("forwarded");
+    let mut rules = format!("ip daddr {ROUTER} tcp dport {port} dnat to 127.0.0.1");
+    for worker in workers {
+        let nic = fixture.alice.get(&fixture.in_workspace(Kind::Nic, worker.name)).await.expect("it exists");
+        let status = nic.status.unwrap_or_default();
+        let private = status["addresses"][0].as_str().expect("an address");
+        rules += &format!("; ip daddr {private} dnat to {}", worker.public_address);
+    }
+    cluster.run(&format!(
+        "sysctl -qw net.ipv4.conf.lan.route_localnet=1 net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.lan.send_redirects=0
+         nft 'table ip site {{
+             chain in {{ type nat hook prerouting priority dstnat; {rules}; }}
+             chain out {{ type nat hook postrouting priority srcnat; ct status dnat masquerade; }}
+         }}'"
+    ));
+    format!("http://{ROUTER}:{port}")
+}
+
+async fn join(fixture: &Fixture, cluster: &Kubernetes, workers: &[Node]) {
+    let network = json!({ "cniVersion": "1.0.0", "name": "pods", "plugins": [{ "type": "ptp", "ipam": { "type": "host-local", "subnet": "10.244.9.0/24" } }] });
+    let script = format!(
+        "mkdir -p /etc/cni/net.d && echo '{network}' >/etc/cni/net.d/pods.conflist &&
+         kubeadm join {}:6443 --token {JOIN_TOKEN} --discovery-token-unsafe-skip-ca-verification --skip-phases preflight",
+        cluster.address(1)
+    );
+    std::thread::scope(|scope| {
+        for mut ssh in workers.iter().map(|worker| worker.ssh(fixture, &[], &script)) {
+            scope.spawn(move || run(&mut ssh).expect("it joins"));
+        }
+    });
+    for Node { name, .. } in workers {
+        cluster
+            .until_succeeds(&format!(
+                "kubectl label --overwrite node {name} topology.kubernetes.io/zone=a worker=true"
+            ))
+            .await;
+    }
+}
+
+/// Follows the guide. The snapshot controller runs beside the cluster, since it is not part of the chart.
+async fn install(fixture: &Fixture, cluster: &Kubernetes, server: &str) {
+    create_account(&fixture.cluster.layout, cluster.dir());
+    cluster.import(&cached_archive("kubernetes-drivers"), "registry.example");
+    cluster.import(&cached_archive("csi-sidecars"), "registry.example");
+    cluster.run("ln -s $REPOSITORY/helm helm; cat $(dirname $(realpath $(command -v snapshot-controller)))/../crds/*.yaml | kubectl apply -f -");
+    cluster.until_succeeds("kubectl get volumesnapshotclasses").await;
+    let settings = "--set snapshots=true --set storageClasses.xfs.fsType=xfs --set storageClasses.xfs.sku=encrypted \
+                    --set controller.replicas=1 --set-string node.nodeSelector.worker=true \
+                    --set-json 'controller.nodeSelector={\"kubernetes.io/hostname\": \"node-1\"}'";
+    cluster
+        .run(&format!("{} {settings}", install_step(3).replace("https://cloud.example", server).trim_end()));
+    let registered = "kubectl get csinodes worker-1 worker-2 -o jsonpath='{.items[*].spec.drivers[0].allocatable.count}' | grep -x '6 6'";
+    cluster.until_succeeds(registered).await;
+}
+
+fn claim(name: &str, size: &str, more: Value) -> Value {
+    let mut spec =
+        json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": size } } });
+    spec.as_object_mut().expect("an object").extend(more.as_object().cloned().unwrap_or_default());
+    json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": name }, "spec": spec })
+}
+
+/// Creates a pod without privileges, which has each claim at `/CLAIM`, and the claim `raw` at `/dev/raw`.
+fn create_pod(cluster: &Kubernetes, name: &str, node: &str, claims: &[&str]) {
+    let volumes =
+        claims.iter().map(|claim| json!({ "name": claim, "persistentVolumeClaim": { "claimName": claim } }));
+    let mounts = claims
+        .iter()
+        .filter(|claim| **claim != "raw")
+        .map(|claim| json!({ "name": claim, "mountPath": format!("/{claim}") }));
+    let devices = claims
+        .iter()
+        .filter(|claim| **claim == "raw")
+        .map(|_| json!({ "name": "raw", "devicePath": "/dev/raw" }));
+    cluster.apply(&json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name },
+        "spec": {
+            "nodeSelector": { "kubernetes.io/hostname": node }, "volumes": Vec::from_iter(volumes),
+            // Group 6 owns the disks.
+            "securityContext": { "runAsUser": 1000, "fsGroup": 1000, "supplementalGroups": [6] },
+            "containers": [{
+                "name": "main", "image": "images.invalid/pause:test",
+                "volumeMounts": Vec::from_iter(mounts), "volumeDevices": Vec::from_iter(devices),
+            }],
+        },
+    }));
+}
+
+/// Runs a script in a pod, once that has started.
+async fn in_pod(cluster: &Kubernetes, pod: &str, script: &str) -> String {
+    cluster.until_succeeds(&format!("kubectl wait --for condition=Ready pod/{pod}")).await;
+    cluster.run(&format!("kubectl exec {pod} -- sh -ec '{script}'"))
+}
+
+/// Writes random data to all volumes of a pod, and returns its checksums.
+async fn write(cluster: &Kubernetes, pod: &str) -> String {
+    in_pod(
+        cluster,
+        pod,
+        &format!("for file in {FILES}; do dd if=/dev/urandom of=$file bs=64k count=4 conv=fsync; done"),
+    )
+    .await;
+    checksums(cluster, pod, FILES).await
+}
+
+async fn checksums(cluster: &Kubernetes, pod: &str, files: &str) -> String {
+    in_pod(cluster, pod, &format!("for file in {files}; do dd if=$file bs=64k count=4 | md5sum; done")).await
+}
+
+/// Grows the claims while their pod runs, and while the driver's controller pod is replaced.
+async fn grow(cluster: &Kubernetes) {
+    cluster.run(r#"kubectl patch pvc ext4 xfs raw --patch '{"spec": {"resources": {"requests": {"storage": "3Gi"}}}}'"#);
+    cluster.run("kubectl -n kube-system delete pod -l app.kubernetes.io/component=controller --force");
+    cluster
+        .until_succeeds("kubectl wait pvc ext4 xfs raw --for jsonpath={.status.capacity.storage}=3Gi")
+        .await;
+    let sizes = in_pod(
+        cluster,
+        "first",
+        "df -m /ext4 /xfs | awk \"NR > 1 { print \\$2 }\"; echo $(($(blockdev --getsize64 /dev/raw) >> 20))",
+    )
+    .await;
+    assert_eq!(
+        sizes.lines().filter(|mib| mib.parse().is_ok_and(|mib: u32| mib > 2900)).count(),
+        3,
+        "{sizes}"
+    );
+}
+
+/// Restores a snapshot into a larger claim, on the node that has the original.
+async fn restore(cluster: &Kubernetes) {
+    let expected = checksums(cluster, "first", "/xfs/file").await;
+    cluster.apply(&json!({
+        "apiVersion": "snapshot.storage.k8s.io/v1", "kind": "VolumeSnapshot", "metadata": { "name": "saved" },
+        "spec": { "source": { "persistentVolumeClaimName": "xfs" } },
+    }));
+    cluster
+        .until_succeeds("kubectl wait volumesnapshot/saved --for jsonpath={.status.readyToUse}=true")
+        .await;
+    write(cluster, "first").await;
+    let source = json!({ "apiGroup": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot", "name": "saved" });
+    cluster.apply(&claim("copy", "4Gi", json!({ "storageClassName": "xfs", "dataSource": source })));
+    create_pod(cluster, "reader", "worker-1", &["copy"]);
+    assert_eq!(checksums(cluster, "reader", "/copy/file").await, expected);
+    in_pod(cluster, "reader", "test $(df -m /copy | awk \"NR > 1 { print \\$2 }\") -gt 3900").await;
+    cluster.run("kubectl delete pod reader");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes minutes: make soak PART=kubernetes-volumes"]
+async fn volumes_follow_their_pods() {
+    if !require_program("kubeadm") || !require_program("csi-provisioner") {
+        return;
+    }
+    let image = build_images();
+    let fixture = Fixture::open().await;
+    rempart_tests::create_sku(&fixture.operator, "encrypted", &[("encryption", "luks")]).await;
+    let workers = start_nodes(&fixture, &image, ["worker-1", "worker-2"]).await;
+    let hosts = workers.each_ref().map(|worker| fixture.domain(worker.name).expect("it runs").1);
+    assert_ne!(hosts[0], hosts[1]);
+    let lan = Lan { namespace: fixture.external.namespace().to_owned(), prefix: "203.0.113" };
+    let cluster = Kubernetes::start(lan, 1, "").await;
+    let server = route(&fixture, &cluster, &workers).await;
+    join(&fixture, &cluster, &workers).await;
+    install(&fixture, &cluster, &server).await;
+    let _snapshot_controller =
+        cluster.spawn("snapshot-controller", "snapshot-controller --kubeconfig $KUBECONFIG");
+
+    let claims = ["ext4", "xfs", "raw"];
+    cluster.apply(&claim("ext4", "1Gi", json!({})));
+    cluster.apply(&claim("xfs", "1Gi", json!({ "storageClassName": "xfs" })));
+    cluster.apply(&claim("raw", "1Gi", json!({ "volumeMode": "Block" })));
+    create_pod(&cluster, "first", "worker-1", &claims);
+    let written = write(&cluster, "first").await;
+    assert_eq!(cluster.run("kubectl get pv -o jsonpath='{..nodeSelectorTerms..values[*]}'"), "a a a");
+    grow(&cluster).await;
+    assert_eq!(checksums(&cluster, "first", FILES).await, written);
+    restore(&cluster).await;
+
+    let written = checksums(&cluster, "first", FILES).await;
+    cluster.run("kubectl delete pod first");
+    create_pod(&cluster, "second", "worker-2", &claims);
+    assert_eq!(
+        checksums(&cluster, "second", FILES).await,
+        written,
+        "the volumes have moved to the other host"
+    );
+
+    // The node freezes with its file systems mounted. Kubernetes gives it up, but its volumes stay until it is off.
+    let written = write(&cluster, "second").await;
+    let (uid, host) = fixture.domain("worker-2").expect("it runs");
+    fixture.hosts[host].hypervisor.virsh(&["suspend", &uid]).expect("frozen");
+    cluster.run("kubectl taint node worker-2 node.kubernetes.io/out-of-service=true:NoExecute");
+    create_pod(&cluster, "third", "worker-1", &claims);
+    cluster
+        .until_succeeds(
+            "kubectl get volumeattachments -o jsonpath='{..detachError.message}' | grep 'stop the instance'",
+        )
+        .await;
+    assert_eq!(cluster.get("pod third")["status"]["phase"], "Pending");
+    run(&mut super::owner_shell(&fixture.cluster.layout, fixture.dir.path(), "rempart stop worker-2"))
+        .expect("stopped");
+    assert_eq!(checksums(&cluster, "third", FILES).await, written, "all synced writes have survived");
+
+    // The claim with a snapshot goes first, and its volume goes last.
+    cluster.run("kubectl delete pod third; kubectl delete pvc --all");
+    cluster.until_succeeds("test $(kubectl get pv -o name | wc -l) = 1").await;
+    cluster.run("kubectl delete volumesnapshot saved");
+    until_some("only the boot volumes to remain", TIMEOUT, || async {
+        let volumes = fixture
+            .alice
+            .list_all(&volume(""), Some("kubernetes-cluster"))
+            .await
+            .map_err(|error| error.to_string())?;
+        if volumes.is_empty() { Ok(()) } else { Err(format!("{volumes:?}")) }
+    })
+    .await;
+    assert_eq!(
+        fixture.alice.get(&instance("worker-1")).await.expect("it exists").spec["dataVolumes"]
+            .as_array()
+            .map_or(0, Vec::len),
+        0
+    );
+}
