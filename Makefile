@@ -88,7 +88,7 @@ controller-image: web ## Build the container image of the Helm chart, and print 
 	REMPART_CONTROLLER=$$programs/rempart-controller images/build controller $(TARGET)/images
 
 .PHONY: drivers-image
-drivers-image: setup ## Build the container image of the CSI driver, and print its path (PROGRAMS as for packages)
+drivers-image: setup ## Build the container image of the CSI driver and the cloud controller, and print its path (PROGRAMS as for packages)
 	$(if $(PROGRAMS),,$(CARGO) build --release --locked -p rempart-kubernetes)
 	REMPART_KUBERNETES=$(or $(PROGRAMS),$(TARGET)/release)/rempart-kubernetes images/build kubernetes-drivers $(TARGET)/images
 

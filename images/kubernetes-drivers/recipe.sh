@@ -1,4 +1,4 @@
-# Recipe for "kubernetes-drivers": the container image of the chart helm/csi. Sourced by images/build.
+# Recipe for "kubernetes-drivers": the container image of the charts helm/csi and helm/cloud-controller. Sourced by images/build.
 #
 #   REMPART_KUBERNETES   rempart-kubernetes; by default from PATH
 # shellcheck shell=bash

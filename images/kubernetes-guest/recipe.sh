@@ -1,5 +1,5 @@
-# Recipe for "kubernetes-guest": the "debian" image as a worker node for the tests. Its containerd already has the images of the CSI
-# node service, because an emulated guest would take minutes to unpack them. Sourced by images/build, after "kubernetes-drivers".
+# Recipe for "kubernetes-guest": the "debian" image as a Kubernetes node for the tests. Its containerd already has all container
+# images, because an emulated guest would take minutes to unpack them. Sourced by images/build, after "kubernetes-drivers" and "csi-sidecars".
 # shellcheck shell=bash
 
 # shellcheck source=../container/archive.sh
@@ -15,7 +15,7 @@ INPUT_FILES+=(debian "$CACHE/kubernetes-drivers.tar.key" "$CACHE/csi-sidecars.ta
 make_image() {
     local work=$1 root=$1/root
     make_root "$work"
-    install_kubernetes "$work" "$root" kube-proxy
+    install_kubernetes "$work" "$root"
     cp -R "$HERE/kubernetes-guest/files/." "$root/"
     ln -s ../kubelet.service "$root/etc/systemd/system/multi-user.target.wants/"
     cp "$CACHE"/{kubernetes-drivers,csi-sidecars}.tar "$root/usr/share/kubernetes/"

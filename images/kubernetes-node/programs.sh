@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 
 RELEASE=trixie
-NODE_PACKAGES=(containerd runc containernetworking-plugins busybox nftables iptables iproute2 procps)
+NODE_PACKAGES=(containerd runc containernetworking-plugins etcd-server busybox nftables iptables iproute2 procps)
 KUBERNETES=$(dirname "$(locate_program REMPART_KUBEADM kubeadm "soak PART=kubernetes-chart")")
 INPUT_FILES+=("$KUBERNETES/kubeadm" kubernetes-node)
 
@@ -23,9 +23,9 @@ copy_with_libraries() { # ROOT LAYER PROGRAM...
     make_layer "$layer"
 }
 
-# Installs the programs of a node, and writes ROOT/usr/share/kubernetes/images.tar with the image "pause" and one for each PROGRAM.
-# The images have the names that kubeadm expects, in the repository images.invalid.
-install_kubernetes() { # WORK ROOT PROGRAM...
+# Installs the programs of a node, and writes ROOT/usr/share/kubernetes/images.tar with the images of a cluster.
+# They have the names that kubeadm expects, in the repository images.invalid.
+install_kubernetes() { # WORK ROOT
     local work=$1 root=$2 program version applet
     cp -R "$HERE/kubernetes-node/files/." "$root/"
     install "$KUBERNETES"/{kubeadm,kubelet} "$root/usr/local/bin/"
@@ -36,14 +36,16 @@ install_kubernetes() { # WORK ROOT PROGRAM...
         ln -s /usr/local/bin/busybox "$work/base/bin/$applet"
     done
     copy_with_libraries "$root" "$work/base" /usr/bin/busybox /usr/sbin/nft
-    add_image "$work/images" images.invalid/pause:test '{"Entrypoint": ["sh", "-c", "trap exit TERM; sleep inf & wait"]}' "$work/base.tar"
+    add_image "$work/images" images.invalid/pause:3.10.1 '{"Entrypoint": ["sh", "-c", "trap exit TERM; sleep inf & wait"]}' "$work/base.tar"
 
-    for program in "${@:3}"; do
+    for program in etcd kube-{apiserver,controller-manager,scheduler,proxy} coredns; do
         install -D "$([[ -e "$KUBERNETES/$program" ]] && echo "$KUBERNETES/$program" || echo "$root/usr/bin/$program")" "$root/tmp/$program"
         copy_with_libraries "$root" "$work/$program" "/tmp/$program"
         rm "$root/tmp/$program"
         add_image "$work/images" "images.invalid/$program:$version" "{\"Entrypoint\": [\"$program\"]}" "$work/base.tar" "$work/$program.tar"
     done
+    # etcd runs only in its container.
+    rm -f "$root"/etc/systemd/system/*.wants/etcd.service "$root/usr/bin/etcd"
     finish_archive "$work/images"
     install -D -m 0644 "$work/images.tar" "$root/usr/share/kubernetes/images.tar"
 }

@@ -7,13 +7,13 @@
 # shellcheck source=programs.sh
 . "$HERE/kubernetes-node/programs.sh"
 
-PACKAGES=("${NODE_PACKAGES[@]}" etcd-server)
+PACKAGES=("${NODE_PACKAGES[@]}")
 
 make_image() {
     local work=$1
     make_debian_layer "$work" "$2"
     mkdir "$work/root"
     tar --extract --file "$work/debian.tar" --directory "$work/root"
-    install_kubernetes "$work" "$work/root" etcd kube-apiserver kube-controller-manager kube-scheduler kube-proxy coredns
+    install_kubernetes "$work" "$work/root"
     tar --create --file "$work/image.tar" --directory "$work/root" .
 }

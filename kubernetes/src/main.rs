@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use rempart_daemon::log::LogSettings;
-use rempart_kubernetes::{csi, workspace};
+use rempart_kubernetes::{cloud, csi, workspace};
 
 /// Drivers for a Kubernetes cluster that runs on Rempart.
 #[derive(Debug, Parser)]
@@ -19,6 +19,11 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Driver {
+    /// Initialise and remove nodes, and give services their load balancers.
+    CloudController {
+        #[command(flatten)]
+        workspace: workspace::WorkspaceSettings,
+    },
     /// Serve the CSI controller service, which creates, attaches, grows and snapshots volumes.
     CsiController {
         /// Unix socket to listen on.
@@ -39,6 +44,7 @@ enum Driver {
 
 async fn run(driver: Driver) -> anyhow::Result<()> {
     match driver {
+        Driver::CloudController { workspace } => cloud::run(workspace.connect()?).await,
         Driver::CsiController { socket, workspace } => {
             csi::serve_controller(&socket, workspace.connect()?).await
         }

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use rempart_api::client::{Client, ClientError, TokenSigner};
-use rempart_api::{ErrorCode, Kind, ResourceView, StringMap, Urn};
+use rempart_api::{ErrorCode, Kind, Reference, ResourceView, StringMap, Urn};
 use rempart_api::{NameError, check_name, check_short_name};
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 /// The label with the name of the cluster that created a resource.
@@ -79,7 +80,7 @@ impl WorkspaceSettings {
 pub struct Workspace {
     pub(crate) client: Client,
     pub(crate) tenant: String,
-    name: String,
+    pub(crate) name: String,
     pub(crate) cluster: String,
 }
 
@@ -87,6 +88,16 @@ impl Workspace {
     /// Returns the URN of a resource. `name` must be a valid name, or empty for the collection.
     pub(crate) fn urn(&self, kind: Kind, name: &str) -> Urn {
         Urn::in_workspace(kind, &self.tenant, &self.name, name)
+    }
+
+    /// Returns the target of a reference in `resource`, in any of a reference's spellings.
+    pub(crate) fn resolve(&self, resource: &ResourceView, reference: &Value, kind: Kind) -> Option<Urn> {
+        let region = resource.metadata.region.as_deref().unwrap_or_default();
+        // Only the workspace of the referring resource matters.
+        Reference::deserialize(reference)
+            .ok()?
+            .resolve(kind, &self.urn(Kind::Instance, &resource.metadata.name), region)
+            .ok()
     }
 
     /// Reads a resource. Returns `None` only if it certainly does not exist: a proxy's 404 or a misspelt workspace is an error.
@@ -119,6 +130,13 @@ impl Workspace {
     }
 }
 
+/// Returns a resource without the mark of its cluster.
+pub(crate) fn unmarked(resource: &ResourceView) -> ResourceView {
+    let mut unmarked = resource.clone();
+    unmarked.labels.get_or_insert_default().remove(CLUSTER_LABEL);
+    unmarked
+}
+
 /// Returns the body of a PUT that keeps all of a resource.
 pub(crate) fn body_of(resource: &ResourceView) -> Value {
     let map = |map: &Option<StringMap>| map.clone().unwrap_or_default();
@@ -133,4 +151,9 @@ pub(crate) fn body_of(resource: &ResourceView) -> Value {
 /// Returns a value from the labels, annotations or extensions of a resource.
 pub(crate) fn entry<'a>(map: &'a Option<StringMap>, key: &str) -> Option<&'a str> {
     map.as_ref()?.get(key).map(String::as_str)
+}
+
+/// Returns the name that a reference ends with.
+pub(crate) fn name_in(reference: &Reference) -> &str {
+    reference.resource.rsplit('/').next().unwrap_or_default()
 }

@@ -1,9 +1,11 @@
 //! Tests Rempart on Kubernetes, and Kubernetes on Rempart. The tests with a cluster run in soak parts.
 
 mod chart;
+mod cloud;
 mod cluster;
 mod csi;
 mod rendering;
+mod tenant;
 
 /// Returns the blocks of commands in a section of a guide.
 fn commands(guide: &'static str, section: &str) -> Vec<&'static str> {

@@ -40,8 +40,8 @@ spec:
             {{- if $rempart.hasPrivateCa }}
             - --ca-file=/rempart/ca.crt
             {{- end }}
-            {{- range $key, $flag := dict "server" "server" "serviceAccount" "service-account" "privateKeyId" "private-key-id" "workspace" "workspace" "cluster" "cluster" }}
-            - {{ printf "--%s=%v" $flag (required (printf "Set rempart.%s." $key) (get $rempart $key)) | quote }}
+            {{- range $key := list "server" "serviceAccount" "privateKeyId" "workspace" "cluster" }}
+            - {{ printf "--%s=%v" (kebabcase $key) (required (printf "Set rempart.%s." $key) (get $rempart $key)) | quote }}
             {{- end }}
           resources: { requests: { cpu: 10m, memory: 32Mi } }
           securityContext: {{ include "csi.confined" . }}

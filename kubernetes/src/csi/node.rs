@@ -21,7 +21,7 @@ use super::wire::node_server::Node;
 use super::wire::volume_stats::{Unit, Usage};
 use super::wire::{self, Capabilities, Empty, PathRequest, Topology};
 use super::{Reply, capabilities, logged};
-use crate::cluster::{self, ZONE_LABEL};
+use crate::cluster::{Cluster, ZONE_LABEL};
 
 /// The settings of the node service.
 #[derive(Debug, clap::Args)]
@@ -91,12 +91,12 @@ impl NodeService {
         if let Some(zone) = zone {
             return Ok(zone.clone());
         }
-        let object = cluster::node(node)
+        let object = async { Cluster::of_this_pod()?.get(&format!("nodes/{node}")).await }
             .await
             .map_err(|error| Status::unavailable(format!("Cannot read the node {node}: {error:#}")))?;
         object["metadata"]["labels"][ZONE_LABEL].as_str().map(str::to_owned).ok_or_else(|| {
             Status::failed_precondition(format!(
-                "The node has no zone. Run: kubectl label node {node} {ZONE_LABEL}=ZONE"
+                "The node has no zone. Install the cloud controller, or run: kubectl label node {node} {ZONE_LABEL}=ZONE"
             ))
         })
     }

@@ -215,7 +215,7 @@ impl Drop for Kubernetes {
         if std::thread::panicking() {
             let report = "kubectl --request-timeout 20s get -A nodes,pods,pvc -o wide; kubectl events --types Warning | tail -n 25
                 for pod in $(kubectl get pods -o name); do kubectl logs --all-containers --prefix --tail 25 $pod || true; done
-                kubectl -n kube-system logs -l app.kubernetes.io/name=rempart-csi --all-containers --prefix --tail 15";
+                kubectl -n kube-system logs -l 'app.kubernetes.io/name in (rempart-csi, rempart-cloud-controller)' --all-containers --prefix --tail 15";
             eprintln!("{}", self.try_run(report).unwrap_or_else(|errors| errors));
         }
         (1..=self.nodes.len()).for_each(|node| self.power_off(node));

@@ -12,24 +12,14 @@ use rempart_tests::{Daemon, Layout, WAIT_TIMEOUT, binary, run, until};
 use serde_json::json;
 
 use super::commands;
+use super::tenant::{in_workspace, owner_shell};
 use crate::traffic::fixture::Fixture;
 
 const GUIDE: &str = include_str!("../../../docs/using/kubernetes-volumes.md");
 
 /// Returns a block of the guide's section "Install", for the workspace `w` of the fixtures.
 fn install_step(number: usize) -> String {
-    commands(GUIDE, "Install")[number - 1].replace("[shop]", "[w]").replace("workspace=shop", "workspace=w")
-}
-
-/// Returns a shell in `dir` in which `rempart` acts as the owner of the tenant, in the workspace `w`.
-fn owner_shell(layout: &Layout, dir: &Path, script: &str) -> Command {
-    let programs = binary("rempart").expect("it is built").with_file_name("");
-    let mut shell = Command::new("bash");
-    shell.args(["-euo", "pipefail", "-c", script]).current_dir(dir).env_clear().env("HOME", dir);
-    shell.env("PATH", format!("{}:/usr/sbin:/usr/bin", programs.display()));
-    shell.env("REMPART_SERVER", layout.url(1)).env("REMPART_TOKEN", layout.token("alice").expect("a token"));
-    shell.env("REMPART_TENANT", "acme").env("REMPART_WORKSPACE", "w");
-    shell
+    in_workspace(commands(GUIDE, "Install")[number - 1])
 }
 
 /// Creates the service account, and leaves its key in `dir`.

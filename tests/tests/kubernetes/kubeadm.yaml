@@ -12,6 +12,9 @@ imageRepository: images.invalid
 etcd: { local: { imageTag: v1.34.3 } }
 dns: { imageTag: v1.34.3 }
 networking: { podSubnet: 10.244.0.0/16 }
+# The guests of the cloud controller's test serve on port 80.
+apiServer:
+  extraArgs: [{ name: service-node-port-range, value: 80-32767 }]
 # On a busy server, these two would lose their leases and exit.
 controllerManager:
   extraArgs: [{ name: leader-elect, value: "false" }, { name: allocate-node-cidrs, value: "false" }]

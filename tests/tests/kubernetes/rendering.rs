@@ -74,6 +74,19 @@ fn csi_chart_names_missing_values_and_renders_valid_manifests() {
     validate(&rendered);
 }
 
+#[test]
+fn cloud_controller_chart_renders_valid_manifests() {
+    if require_program("helm") {
+        let values = "rempart.server=https://cloud.example,rempart.serviceAccount=acme/cloud,rempart.privateKeyId=first,\
+                      rempart.workspace=shop,rempart.cluster=shop,kubernetes.host=10.0.0.2";
+        let chart = format!("{CHART}/cloud-controller");
+        validate(
+            &tool("helm", &["template", "cloud", &chart, "--kube-version", "1.34", "--set", values])
+                .expect("it renders"),
+        );
+    }
+}
+
 fn validate(rendered: &str) {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("rendered.yaml");

@@ -3,7 +3,7 @@
 //! Invariant: a detachment succeeds only once the guest has released the volume or is off. The driver never forces that, so a node
 //! that Kubernetes merely cannot reach never shares a volume with its successor.
 
-use rempart_api::{Kind, Phase, Reference, ResourceView};
+use rempart_api::{Kind, Phase, ResourceView};
 use serde_json::{Value, json};
 use tonic::Status;
 
@@ -28,14 +28,10 @@ fn with_data_volumes(instance: &ResourceView, entries: impl Iterator<Item = Valu
 }
 
 impl ControllerService {
-    /// Returns whether an entry in the data volumes of an instance refers to the volume `id`, in any of a reference's spellings.
+    /// Returns whether an entry in the data volumes of an instance refers to the volume `id`.
     fn refers_to(&self, instance: &ResourceView, entry: &Value, id: &str) -> bool {
-        let from = self.workspace.urn(Kind::Instance, &instance.metadata.name);
-        let region = instance.metadata.region.as_deref().unwrap_or_default();
-        serde_json::from_value::<Reference>(entry["deviceRef"].clone()).is_ok_and(|reference| {
-            reference.resolve(Kind::BlockStorage, &from, region).ok()
-                == Some(from.sibling(Kind::BlockStorage, id))
-        })
+        self.workspace.resolve(instance, &entry["deviceRef"], Kind::BlockStorage)
+            == Some(self.workspace.urn(Kind::BlockStorage, id))
     }
 
     pub(super) async fn attach(&self, request: &AttachRequest) -> Result<Attachment, Status> {

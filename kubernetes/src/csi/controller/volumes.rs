@@ -6,7 +6,7 @@
 use rempart_api::client::Page;
 use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::storage::{BlockStorageSpec, VolumeStatus};
-use rempart_api::{Kind, Reference, ResourceView, StringMap, Urn};
+use rempart_api::{Kind, ResourceView, StringMap, Urn};
 use serde_json::json;
 use tonic::{Code, Status};
 
@@ -18,7 +18,7 @@ use crate::csi::attachment::Origin;
 use crate::csi::request::{Access, GIB, check_parameters, missing, required, resource_name};
 use crate::csi::wire::create_volume_request::Placement;
 use crate::csi::wire::{self, Empty, Topology, volume_list, volume_source};
-use crate::workspace::entry;
+use crate::workspace::{entry, name_in};
 
 /// The parameter of a storage class that names the storage SKU.
 const SKU_PARAMETER: &str = "sku";
@@ -80,11 +80,6 @@ impl Volume {
             topology: self.annotation(ZONE).map(Topology::of_zone).into_iter().collect(),
         }
     }
-}
-
-/// Returns the name that a reference ends with.
-fn name_in(reference: &Reference) -> &str {
-    reference.resource.rsplit('/').next().unwrap_or_default()
 }
 
 impl Topology {

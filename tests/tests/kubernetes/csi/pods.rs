@@ -1,57 +1,30 @@
-//! Runs the chart `helm/csi` with the upstream sidecars. The workers are Rempart guests on two hosts, and the control plane is a node
-//! in namespaces on their external network.
+//! Runs the chart `helm/csi` with the upstream sidecars and the cloud controller. The workers are Rempart guests on two hosts, and the
+//! control plane is a node in namespaces on their external network.
 
-use std::process::Command;
-
-use rempart_api::Kind;
-use rempart_tests::{
-    ROUTER, binary, built_image, instance, repository, require_program, run, until_some, volume,
-};
+use rempart_tests::{built_image, instance, require_program, run, until_some, volume};
 use serde_json::{Value, json};
 
 use super::{Node, create_account, install_step, start_nodes};
-use crate::kubernetes::cluster::{JOIN_TOKEN, Kubernetes, Lan, TIMEOUT, cached_archive};
+use crate::kubernetes::cloud;
+use crate::kubernetes::cluster::{JOIN_TOKEN, Kubernetes, TIMEOUT, cached_archive};
+use crate::kubernetes::tenant::{build_drivers_image, owner_shell, start_cluster};
 use crate::traffic::fixture::Fixture;
 
 /// The volumes of the pod, by claim: a file of each file system, and the raw device.
 const FILES: &str = "/ext4/file /xfs/file /dev/raw";
 
-fn build_images() -> std::path::PathBuf {
-    Kubernetes::prepare();
-    let mut build = Command::new(repository().join("images/build"));
-    build
-        .arg("kubernetes-drivers")
-        .env("REMPART_KUBERNETES", binary("rempart-kubernetes").expect("it is built"));
-    run(&mut build).expect("the driver's image");
-    built_image("csi-sidecars").expect("the sidecars' images");
-    built_image("kubernetes-guest").expect("the workers' image")
-}
-
-/// Lets pods reach Rempart's API at the router's address, and the API server reach the kubelets at their private addresses.
-async fn route(fixture: &Fixture, cluster: &Kubernetes, workers: &[Node]) -> String {
-    let port = fixture.cluster.layout.ports[0].0;
-    fixture.external.forward_port(port).expect("forwarded");
-    let mut rules = format!("ip daddr {ROUTER} tcp dport {port} dnat to 127.0.0.1");
-    for worker in workers {
-        let nic = fixture.alice.get(&fixture.in_workspace(Kind::Nic, worker.name)).await.expect("it exists");
-        let status = nic.status.unwrap_or_default();
-        let private = status["addresses"][0].as_str().expect("an address");
-        rules += &format!("; ip daddr {private} dnat to {}", worker.public_address);
-    }
-    cluster.run(&format!(
-        "sysctl -qw net.ipv4.conf.lan.route_localnet=1 net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.lan.send_redirects=0
-         nft 'table ip site {{
-             chain in {{ type nat hook prerouting priority dstnat; {rules}; }}
-             chain out {{ type nat hook postrouting priority srcnat; ct status dnat masquerade; }}
-         }}'"
-    ));
-    format!("http://{ROUTER}:{port}")
+/// Lets the API server reach the kubelets at their private addresses.
+fn route(cluster: &Kubernetes, worker: &Node) {
+    let private = cluster
+        .run(&format!("kubectl get node {} -o jsonpath={{.status.addresses[0].address}}", worker.name));
+    cluster.run(&format!("nft add rule site in ip daddr {private} dnat to {}", worker.public_address));
 }
 
 async fn join(fixture: &Fixture, cluster: &Kubernetes, workers: &[Node]) {
     let network = json!({ "cniVersion": "1.0.0", "name": "pods", "plugins": [{ "type": "ptp", "ipam": { "type": "host-local", "subnet": "10.244.9.0/24" } }] });
     let script = format!(
         "mkdir -p /etc/cni/net.d && echo '{network}' >/etc/cni/net.d/pods.conflist &&
+         echo KUBELET_EXTRA_ARGS=--cloud-provider=external >/etc/default/kubelet &&
          kubeadm join {}:6443 --token {JOIN_TOKEN} --discovery-token-unsafe-skip-ca-verification --skip-phases preflight",
         cluster.address(1)
     );
@@ -60,21 +33,23 @@ async fn join(fixture: &Fixture, cluster: &Kubernetes, workers: &[Node]) {
             scope.spawn(move || run(&mut ssh).expect("it joins"));
         }
     });
-    for Node { name, .. } in workers {
+    for worker in workers {
+        let name = worker.name;
         cluster
-            .until_succeeds(&format!(
-                "kubectl label --overwrite node {name} topology.kubernetes.io/zone=a worker=true"
-            ))
+            .until_succeeds(&format!("kubectl wait node/{name} --for jsonpath={{.spec.providerID}}"))
             .await;
+        cluster.run(&format!("kubectl label node {name} worker=true"));
+        route(cluster, worker);
     }
 }
 
 /// Follows the guide. The snapshot controller runs beside the cluster, since it is not part of the chart.
 async fn install(fixture: &Fixture, cluster: &Kubernetes, server: &str) {
     create_account(&fixture.cluster.layout, cluster.dir());
-    cluster.import(&cached_archive("kubernetes-drivers"), "registry.example");
     cluster.import(&cached_archive("csi-sidecars"), "registry.example");
-    cluster.run("ln -s $REPOSITORY/helm helm; cat $(dirname $(realpath $(command -v snapshot-controller)))/../crds/*.yaml | kubectl apply -f -");
+    cluster.run(
+        "cat $(dirname $(realpath $(command -v snapshot-controller)))/../crds/*.yaml | kubectl apply -f -",
+    );
     cluster.until_succeeds("kubectl get volumesnapshotclasses").await;
     let settings = "--set snapshots=true --set storageClasses.xfs.fsType=xfs --set storageClasses.xfs.sku=encrypted \
                     --set controller.replicas=1 --set-string node.nodeSelector.worker=true \
@@ -105,13 +80,13 @@ fn create_pod(cluster: &Kubernetes, name: &str, node: &str, claims: &[&str]) {
         .filter(|claim| **claim == "raw")
         .map(|_| json!({ "name": "raw", "devicePath": "/dev/raw" }));
     cluster.apply(&json!({
-        "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name },
+        "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name, "labels": { "app": "web" } },
         "spec": {
             "nodeSelector": { "kubernetes.io/hostname": node }, "volumes": Vec::from_iter(volumes),
             // Group 6 owns the disks.
             "securityContext": { "runAsUser": 1000, "fsGroup": 1000, "supplementalGroups": [6] },
             "containers": [{
-                "name": "main", "image": "images.invalid/pause:test",
+                "name": "main", "image": "images.invalid/pause:3.10.1",
                 "volumeMounts": Vec::from_iter(mounts), "volumeDevices": Vec::from_iter(devices),
             }],
         },
@@ -137,6 +112,17 @@ async fn write(cluster: &Kubernetes, pod: &str) -> String {
 
 async fn checksums(cluster: &Kubernetes, pod: &str, files: &str) -> String {
     in_pod(cluster, pod, &format!("for file in {files}; do dd if=$file bs=64k count=4 | md5sum; done")).await
+}
+
+/// Serves a pod's file on ext4, and asserts that the external network gets it from the service's public address.
+async fn check_served(cluster: &Kubernetes, pod: &str) {
+    let expected =
+        in_pod(cluster, pod, "httpd -p 8080 -h /ext4 </dev/null >/dev/null 2>&1; md5sum </ext4/file").await;
+    let address = cloud::address_of(cluster, "web").await;
+    assert_eq!(
+        cluster.until_succeeds(&format!("curl -sSf -m 20 http://{address}/file | md5sum")).await,
+        expected
+    );
 }
 
 /// Grows the claims while their pod runs, and while the driver's controller pod is replaced.
@@ -184,15 +170,16 @@ async fn volumes_follow_their_pods() {
     if !require_program("kubeadm") || !require_program("csi-provisioner") {
         return;
     }
-    let image = build_images();
+    build_drivers_image();
+    built_image("csi-sidecars").expect("the sidecars' images");
+    let image = built_image("kubernetes-guest").expect("the workers' image");
     let fixture = Fixture::open().await;
     rempart_tests::create_sku(&fixture.operator, "encrypted", &[("encryption", "luks")]).await;
     let workers = start_nodes(&fixture, &image, ["worker-1", "worker-2"]).await;
     let hosts = workers.each_ref().map(|worker| fixture.domain(worker.name).expect("it runs").1);
     assert_ne!(hosts[0], hosts[1]);
-    let lan = Lan { namespace: fixture.external.namespace().to_owned(), prefix: "203.0.113" };
-    let cluster = Kubernetes::start(lan, 1, "").await;
-    let server = route(&fixture, &cluster, &workers).await;
+    let (cluster, server) = start_cluster(&fixture).await;
+    cloud::install(&fixture, &cluster, &server);
     join(&fixture, &cluster, &workers).await;
     install(&fixture, &cluster, &server).await;
     let _snapshot_controller =
@@ -205,6 +192,16 @@ async fn volumes_follow_their_pods() {
     create_pod(&cluster, "first", "worker-1", &claims);
     let written = write(&cluster, "first").await;
     assert_eq!(cluster.run("kubectl get pv -o jsonpath='{..nodeSelectorTerms..values[*]}'"), "a a a");
+    cluster.apply(&json!({
+        "apiVersion": "v1", "kind": "Service", "metadata": { "name": "web" },
+        "spec": { "type": "LoadBalancer", "externalTrafficPolicy": "Local", "selector": { "app": "web" }, "ports": [{ "port": 80, "targetPort": 8080 }] },
+    }));
+    check_served(&cluster, "first").await;
+    let fetch =
+        format!("busybox wget -qO /dev/null http://{}/file", cloud::address_of(&cluster, "web").await);
+    for worker in &workers {
+        run(&mut worker.ssh(&fixture, &[], &fetch)).expect("a node reaches its own balancer");
+    }
     grow(&cluster).await;
     assert_eq!(checksums(&cluster, "first", FILES).await, written);
     restore(&cluster).await;
@@ -217,6 +214,7 @@ async fn volumes_follow_their_pods() {
         written,
         "the volumes have moved to the other host"
     );
+    check_served(&cluster, "second").await;
 
     // The node freezes with its file systems mounted. Kubernetes gives it up, but its volumes stay until it is off.
     let written = write(&cluster, "second").await;
@@ -230,9 +228,14 @@ async fn volumes_follow_their_pods() {
         )
         .await;
     assert_eq!(cluster.get("pod third")["status"]["phase"], "Pending");
-    run(&mut super::owner_shell(&fixture.cluster.layout, fixture.dir.path(), "rempart stop worker-2"))
+    run(&mut owner_shell(&fixture.cluster.layout, fixture.dir.path(), "rempart stop worker-2"))
         .expect("stopped");
     assert_eq!(checksums(&cluster, "third", FILES).await, written, "all synced writes have survived");
+    check_served(&cluster, "third").await;
+    fixture.alice.delete(&instance("worker-2")).await.expect("accepted");
+    cluster.until_succeeds("kubectl wait --for delete node/worker-2").await;
+    cluster.run("kubectl delete service web --timeout 2m");
+    assert_eq!(cloud::created(&fixture).await, []);
 
     // The claim with a snapshot goes first, and its volume goes last.
     cluster.run("kubectl delete pod third; kubectl delete pvc --all");

@@ -1,0 +1,232 @@
+//! Translates a service into the resources of its load balancer. A setting that cannot be honoured is an error, never ignored: it may
+//! be what keeps the service private.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, bail, ensure};
+use ipnet::IpNet;
+use rempart_api::load_balancer::{HealthCheck, LoadBalancerSpec};
+use rempart_api::network::{NicSpec, SecurityGroupSpec};
+use rempart_api::{Kind, check_name};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::cluster::{items, text};
+
+const ANNOTATION_PREFIX: &str = "load-balancer.rempart/";
+/// The annotation that gives a service only private addresses.
+const INTERNAL: &str = "load-balancer.rempart/internal";
+/// The annotation with the names of existing public IPs, which are kept when the service is deleted.
+const PUBLIC_IPS: &str = "load-balancer.rempart/public-ips";
+/// The older form of `spec.loadBalancerSourceRanges`.
+const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
+
+/// The port of every kubelet. A UDP port cannot be checked itself.
+const KUBELET_PORT: u32 = 10_250;
+/// The most peers that one rule of a security group can have.
+const PEERS_PER_RULE: usize = 32;
+
+/// A resource that a load balancer needs.
+#[derive(Debug)]
+pub(super) struct Part {
+    pub(super) kind: Kind,
+    pub(super) name: String,
+    pub(super) spec: Value,
+}
+
+/// Returns the parts of a service's balancer, each after those that it refers to. `members` are the names of NICs.
+pub(super) fn of_service(
+    service: &Value,
+    subnet: &Value,
+    members: &BTreeSet<&str>,
+) -> anyhow::Result<Vec<Part>> {
+    let name = resource_name(service);
+    let mut parts = Vec::new();
+    let public_ips = match exposure(service)? {
+        Exposure::Internal => Vec::new(),
+        Exposure::Existing(names) => names,
+        Exposure::Allocated => {
+            for family in items(service, "/spec/ipFamilies").iter().filter_map(Value::as_str) {
+                let name = format!("{name}-{}", family.to_lowercase());
+                parts.push(Part { kind: Kind::PublicIp, name, spec: json!({ "version": family }) });
+            }
+            parts.iter().map(|part| part.name.clone()).collect()
+        }
+    };
+    let public_ips: Vec<String> = public_ips.iter().map(|name| format!("public-ips/{name}")).collect();
+    parts.push(Part {
+        kind: Kind::Nic,
+        name: name.clone(),
+        spec: json!({ "subnetRef": subnet, "publicIpRefs": public_ips }),
+    });
+
+    let members: Vec<String> = members.iter().map(|name| format!("nics/{name}")).collect();
+    let frontends = items(service, "/spec/ports").iter().map(|port| frontend(service, port, &members));
+    let mut balancer = json!({ "nicRef": format!("nics/{name}"), "frontends": frontends.collect::<anyhow::Result<Vec<_>>>()? });
+    let ranges = source_ranges(service)?;
+    if !ranges.is_empty() {
+        let rules: Vec<Value> = ranges
+            .chunks(PEERS_PER_RULE)
+            .map(|peers| json!({ "direction": "ingress", "sourceRef": peers }))
+            .collect();
+        parts.push(Part { kind: Kind::SecurityGroup, name: name.clone(), spec: json!({ "rules": rules }) });
+        balancer["securityGroupRef"] = format!("security-groups/{name}").into();
+    }
+    parts.push(Part { kind: Kind::LoadBalancer, name, spec: balancer });
+    Ok(parts)
+}
+
+/// Returns the name of a service's parts. It ends with the beginning of the uid, so a recreated service gets new ones.
+pub(super) fn resource_name(service: &Value) -> String {
+    let [namespace, name, uid] =
+        ["namespace", "name", "uid"].map(|key| text(&service["metadata"], &format!("/{key}")));
+    format!("{:.45}-{uid:.8}", format!("{namespace}-{name}"))
+}
+
+fn annotation<'a>(service: &'a Value, key: &str) -> Option<&'a str> {
+    service["metadata"]["annotations"][key].as_str()
+}
+
+fn comma_separated(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|item| !item.is_empty())
+}
+
+/// Returns the names of the public IPs that a service asks for.
+pub(super) fn pinned_addresses(service: &Value) -> Vec<&str> {
+    comma_separated(annotation(service, PUBLIC_IPS).unwrap_or_default()).collect()
+}
+
+/// The addresses at which a balancer is reached.
+enum Exposure {
+    Internal,
+    Allocated,
+    /// The names of the user's public IPs.
+    Existing(Vec<String>),
+}
+
+fn exposure(service: &Value) -> anyhow::Result<Exposure> {
+    let mut keys = service["metadata"]["annotations"].as_object().into_iter().flat_map(serde_json::Map::keys);
+    if let Some(key) =
+        keys.find(|key| key.starts_with(ANNOTATION_PREFIX) && ![INTERNAL, PUBLIC_IPS].contains(&key.as_str()))
+    {
+        bail!("The annotation {key} is unknown. Use {INTERNAL} or {PUBLIC_IPS}.");
+    }
+    ensure!(
+        text(service, "/spec/loadBalancerIP").is_empty(),
+        "loadBalancerIP is not supported. Name the public IP in the annotation {PUBLIC_IPS}."
+    );
+    let is_internal =
+        annotation(service, INTERNAL).map_or(Ok(false), |value| value.trim().to_ascii_lowercase().parse());
+    let is_internal = is_internal
+        .ok()
+        .with_context(|| format!("The annotation {INTERNAL} must be \"true\" or \"false\"."))?;
+    let names: Vec<String> = pinned_addresses(service).into_iter().map(str::to_owned).collect();
+    if let Some(name) = names.iter().find(|name| check_name(name).is_err()) {
+        bail!("The annotation {PUBLIC_IPS} must list names of public IPs; got {name:?}.");
+    }
+    Ok(match (is_internal, names.is_empty()) {
+        (true, true) => Exposure::Internal,
+        (true, false) => {
+            bail!("An internal load balancer has no public IP. Remove {INTERNAL} or {PUBLIC_IPS}.")
+        }
+        (false, true) => Exposure::Allocated,
+        (false, false) => Exposure::Existing(names),
+    })
+}
+
+/// Returns the admitted networks without their host bits, which Kubernetes allows and Rempart does not.
+fn source_ranges(service: &Value) -> anyhow::Result<Vec<String>> {
+    let ranges: Vec<&str> = match items(service, "/spec/loadBalancerSourceRanges") {
+        [] => comma_separated(annotation(service, SOURCE_RANGES).unwrap_or_default()).collect(),
+        ranges => ranges.iter().filter_map(Value::as_str).map(str::trim).collect(),
+    };
+    let network = |range: &str| {
+        range.parse::<IpNet>().with_context(|| format!("The source range {range:?} is not a CIDR block"))
+    };
+    ranges.into_iter().map(|range| Ok(network(range)?.trunc().to_string())).collect()
+}
+
+fn frontend(service: &Value, port: &Value, members: &[String]) -> anyhow::Result<Value> {
+    let (number, protocol) = (&port["port"], text(port, "/protocol").to_lowercase());
+    ensure!(["tcp", "udp"].contains(&protocol.as_str()), "Port {number} cannot be balanced. Use TCP or UDP.");
+    ensure!(
+        port["nodePort"].is_u64(),
+        "Port {number} has no node port. Set allocateLoadBalancerNodePorts to true."
+    );
+    let mut check = json!(HealthCheck::default());
+    // With externalTrafficPolicy Local, kube-proxy answers on this port with an error unless its node has a pod of the service.
+    if let Some(local) = service["spec"]["healthCheckNodePort"].as_u64() {
+        (check["port"], check["path"]) = (local.into(), "/healthz".into());
+    } else if protocol == "udp" {
+        check["port"] = KUBELET_PORT.into();
+    }
+    Ok(
+        json!({ "port": number, "protocol": protocol, "target": { "members": members, "port": port["nodePort"], "healthCheck": check } }),
+    )
+}
+
+/// Compares specs by their meaning, because a reference can be written as a string or as an object.
+pub(super) fn is_same_spec(kind: Kind, existing: &Value, wanted: &Value) -> bool {
+    fn is_same<'a, T: Deserialize<'a> + PartialEq>(existing: &'a Value, wanted: &'a Value) -> bool {
+        T::deserialize(existing)
+            .is_ok_and(|existing| T::deserialize(wanted).is_ok_and(|wanted| existing == wanted))
+    }
+    match kind {
+        Kind::LoadBalancer => is_same::<LoadBalancerSpec>(existing, wanted),
+        Kind::Nic => is_same::<NicSpec>(existing, wanted),
+        Kind::SecurityGroup => is_same::<SecurityGroupSpec>(existing, wanted),
+        // A public IP has nothing to correct.
+        _ => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parts(annotations: Value, spec: Value) -> anyhow::Result<Vec<Part>> {
+        let metadata = json!({ "namespace": "n".repeat(63), "name": "web", "uid": "0123abcd-ef", "annotations": annotations });
+        let mut service = json!({ "metadata": metadata, "spec": { "ipFamilies": ["IPv4"], "ports": [{ "port": 53, "protocol": "UDP", "nodePort": 30053 }] } });
+        service["spec"]
+            .as_object_mut()
+            .expect("an object")
+            .extend(spec.as_object().cloned().unwrap_or_default());
+        of_service(&service, &json!("networks/default/subnets/s"), &["worker-1"].into())
+    }
+
+    #[test]
+    fn parts_are_valid_resources() {
+        let ranges = Vec::from_iter((0..33).map(|index| format!(" 10.{index}.1.2/16")));
+        let parts =
+            parts(json!({}), json!({ "ipFamilies": ["IPv6", "IPv4"], "loadBalancerSourceRanges": ranges }))
+                .expect("supported");
+        let kinds = Vec::from_iter(parts.iter().map(|part| part.kind));
+        assert_eq!(
+            kinds,
+            [Kind::PublicIp, Kind::PublicIp, Kind::Nic, Kind::SecurityGroup, Kind::LoadBalancer]
+        );
+        assert!(parts.iter().all(|part| check_name(&part.name).is_ok() && is_same_spec(part.kind, &part.spec, &part.spec)), "{parts:?}");
+        assert_eq!(parts[3].spec["rules"][1]["sourceRef"], json!(["10.32.0.0/16"]));
+        assert_eq!(parts[4].spec["frontends"][0]["target"]["healthCheck"]["port"], KUBELET_PORT);
+    }
+
+    #[test]
+    fn settings_that_cannot_be_honoured_are_refused() {
+        for (annotations, spec, cause) in [
+            (json!({ "load-balancer.rempart/intrenal": "true" }), json!({}), "unknown"),
+            (json!({ INTERNAL: "yes" }), json!({}), "\"true\" or \"false\""),
+            (json!({ INTERNAL: "True", PUBLIC_IPS: "www" }), json!({}), "no public IP"),
+            (json!({ PUBLIC_IPS: "../www" }), json!({}), "names of public IPs"),
+            (json!({}), json!({ "loadBalancerIP": "203.0.113.7" }), PUBLIC_IPS),
+            (
+                json!({}),
+                json!({ "ports": [{ "port": 1, "protocol": "SCTP", "nodePort": 30001 }] }),
+                "TCP or UDP",
+            ),
+            (json!({}), json!({ "ports": [{ "port": 1, "protocol": "TCP" }] }), "no node port"),
+        ] {
+            let why = parts(annotations, spec).expect_err(cause).to_string();
+            assert!(why.contains(cause), "{why}");
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Creates, corrects and deletes the parts of load balancers. Every write is conditional on the version that was read.
+
+use anyhow::bail;
+use rempart_api::client::ClientError;
+use rempart_api::workflow::{Batch, BatchWrite, Mode};
+use rempart_api::{ErrorCode, Kind, ProblemType, ResourceView, StringMap};
+use serde_json::Value;
+
+use super::parts::{Part, is_same_spec};
+use super::{CLUSTER_UID, Resource, Round, SERVICE, SERVICE_UID};
+use crate::cluster::text;
+use crate::workspace::{body_of, unmarked};
+
+/// Returns whether a batch was applied. It is no error that a part has changed since it was read, for example by another replica.
+fn outcome(result: Result<(), ClientError>) -> anyhow::Result<bool> {
+    match result {
+        Ok(()) => Ok(true),
+        Err(ClientError::Problem(problem)) if problem.class == ProblemType::PreconditionFailed => {
+            tracing::info!("a change is postponed: {}", problem.detail);
+            Ok(false)
+        }
+        Err(ClientError::Problem(problem)) => bail!("Rempart: {}", problem.detail),
+        Err(error) => Err(error.into()),
+    }
+}
+
+impl Round<'_> {
+    /// Returns the write that creates or corrects a part; `None` if it is as wanted.
+    pub(super) fn write(
+        &self,
+        service: &Value,
+        part: &Part,
+        existing: Option<&ResourceView>,
+    ) -> anyhow::Result<Option<BatchWrite>> {
+        if let Some(existing) = existing {
+            let corrected =
+                || self.update(part.kind, &ResourceView { spec: part.spec.clone(), ..existing.clone() });
+            return Ok((!is_same_spec(part.kind, &existing.spec, &part.spec)).then(corrected));
+        }
+        if self.inventory.get(part.kind, &part.name).is_some_and(|other| other.metadata.deleted_at.is_none())
+        {
+            bail!(
+                "The {} {} exists without the label and annotations of this cluster. Restore those, or delete it.",
+                part.kind.info().name,
+                part.name
+            );
+        }
+        let name = format!("{}/{}", text(service, "/metadata/namespace"), text(service, "/metadata/name"));
+        let annotations = [
+            (SERVICE, name.as_str()),
+            (SERVICE_UID, text(service, "/metadata/uid")),
+            (CLUSTER_UID, self.cluster_uid),
+        ];
+        let annotations: StringMap =
+            annotations.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let mut write = self.batch_write(part.kind, &part.name);
+        (write.body, write.create_only) =
+            (Some(self.workspace.marked(&part.name, annotations, part.spec.clone())), true);
+        Ok(Some(write))
+    }
+
+    /// Deletes parts, and returns whether that is complete. A public IP that the user has pinned, protected or attached elsewhere
+    /// becomes theirs instead, and must not keep its balancer alive.
+    pub(super) async fn retire(&self, parts: &[Resource<'_>], pinned: &[&str]) -> anyhow::Result<bool> {
+        let (public_ips, others): (Vec<Resource<'_>>, _) =
+            parts.iter().partition(|(kind, _)| *kind == Kind::PublicIp);
+        let mut is_complete =
+            self.apply(others.into_iter().map(|part| self.deletion(part)).collect()).await?;
+        for (kind, public_ip) in public_ips {
+            if !is_complete {
+                break;
+            }
+            let disowning = vec![self.update(kind, &unmarked(public_ip))];
+            let is_pinned = pinned.contains(&public_ip.metadata.name.as_str());
+            is_complete = match self
+                .send(if is_pinned { disowning.clone() } else { vec![self.deletion((kind, public_ip))] })
+                .await
+            {
+                Err(error) if matches!(error.code(), Some(ErrorCode::Protected | ErrorCode::UsedBy)) => {
+                    self.apply(disowning).await?
+                }
+                result => outcome(result)?,
+            };
+        }
+        Ok(is_complete)
+    }
+
+    fn update(&self, kind: Kind, changed: &ResourceView) -> BatchWrite {
+        let mut write = self.batch_write(kind, &changed.metadata.name);
+        (write.body, write.if_unmodified_since) = (Some(body_of(changed)), changed.metadata.resource_version);
+        write
+    }
+
+    fn deletion(&self, (kind, part): Resource<'_>) -> BatchWrite {
+        let mut write = self.batch_write(kind, &part.metadata.name);
+        (write.delete, write.if_unmodified_since) = (true, part.metadata.resource_version);
+        write
+    }
+
+    fn batch_write(&self, kind: Kind, name: &str) -> BatchWrite {
+        let mut write = BatchWrite::default();
+        write.path =
+            format!("/providers/{}/{}", kind.info().provider.id(), self.workspace.urn(kind, name).path());
+        write
+    }
+
+    /// Applies writes, all or none, and returns whether it did.
+    pub(super) async fn apply(&self, writes: Vec<BatchWrite>) -> anyhow::Result<bool> {
+        if writes.is_empty() { Ok(true) } else { outcome(self.send(writes).await) }
+    }
+
+    async fn send(&self, writes: Vec<BatchWrite>) -> Result<(), ClientError> {
+        let mut batch = Batch::default();
+        batch.writes = writes;
+        for change in self.workspace.client.batch(&batch, &Mode::Run).await?.changes {
+            tracing::info!(action = ?change.action, resource = %change.urn, "changed");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,144 @@
+//! Initialises nodes, keeps their addresses current, and removes those whose instance is gone.
+//!
+//! Invariant: a node is removed only if it was initialised for this workspace, it is not ready, and Rempart answers that no instance has
+//! its name. A ready node stays even then, because a restored control plane may have forgotten a running guest.
+
+use anyhow::ensure;
+use rempart_api::{Kind, ResourceView};
+use serde_json::{Value, json};
+
+use super::Round;
+use super::inventory::{name_in, private_addresses, status_of};
+use crate::cluster::{ZONE_LABEL, items, text};
+
+/// The taint of a kubelet with `--cloud-provider=external`, until its node is initialised.
+const UNINITIALIZED: &str = "node.cloudprovider.kubernetes.io/uninitialized";
+/// The taint of a node whose instance is off.
+const SHUTDOWN: &str = "node.cloudprovider.kubernetes.io/shutdown";
+/// The annotation with the kubelet's `--node-ip`.
+const PROVIDED_IP: &str = "alpha.kubernetes.io/provided-node-ip";
+
+pub(super) fn has_taint(node: &Value, key: &str) -> bool {
+    items(node, "/spec/taints").iter().any(|taint| taint["key"] == key)
+}
+
+fn is_ready(node: &Value) -> bool {
+    items(node, "/status/conditions")
+        .iter()
+        .any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+}
+
+/// Returns text as a valid label value, which has at most 63 characters and ends with a letter or digit.
+fn label_value(text: &str) -> String {
+    let short: String = text.chars().take(63).collect();
+    short.trim_end_matches(['-', '.']).to_owned()
+}
+
+impl Round<'_> {
+    /// Returns the beginning of the provider ids of this workspace. The instance's name follows it. Nodes store it, so it never changes.
+    fn provider_prefix(&self) -> String {
+        format!("rempart://{}/{}/", self.workspace.tenant, self.workspace.name)
+    }
+
+    /// Returns the name of the instance in a node's provider id, if that is one of this workspace.
+    pub(super) fn instance_name<'a>(&self, node: &'a Value) -> Option<&'a str> {
+        text(node, "/spec/providerID").strip_prefix(&self.provider_prefix())
+    }
+
+    pub(super) async fn reconcile_node(&self, node: &mut Value) -> anyhow::Result<()> {
+        let name = match text(node, "/spec/providerID") {
+            "" => Some(text(node, "/metadata/name")).filter(|_| has_taint(node, UNINITIALIZED)),
+            _ => self.instance_name(node),
+        };
+        let Some(instance) = name.and_then(|name| self.inventory.get(Kind::Instance, name)) else {
+            // A new node is not ready either, and its provider id may be misspelt.
+            ensure!(
+                !has_taint(node, UNINITIALIZED),
+                "The node matches no instance. Join it again with the name of its instance, or with --provider-id={}INSTANCE.",
+                self.provider_prefix()
+            );
+            return match name {
+                Some(name) => self.remove_if_gone(node, name).await,
+                None => Ok(()),
+            };
+        };
+        // The addresses come first, so that no pod is scheduled on a node without them.
+        let addresses = self.addresses(node, instance);
+        if node["status"]["addresses"] != addresses
+            && !self.cluster.patch(node, "/status", json!({ "status": { "addresses": addresses } })).await?
+        {
+            return Ok(());
+        }
+        self.update_labels_and_taints(node, instance).await
+    }
+
+    async fn remove_if_gone(&self, node: &Value, instance: &str) -> anyhow::Result<()> {
+        // The list is older than the node, and was read in pages, so absence from it proves nothing.
+        if !is_ready(node)
+            && rempart_api::check_name(instance).is_ok()
+            && self.workspace.find(Kind::Instance, instance).await?.is_none()
+        {
+            self.cluster.delete(node).await?;
+            tracing::info!(
+                node = text(node, "/metadata/name"),
+                instance,
+                "removed a node whose instance no longer exists"
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns a node's addresses. Kubernetes uses the first of each type, so those of `--node-ip` come first, and then IPv4.
+    fn addresses(&self, node: &Value, instance: &ResourceView) -> Value {
+        let provided = node["metadata"]["annotations"][PROVIDED_IP].as_str().unwrap_or_default();
+        let sorted = |kind: &str, mut addresses: Vec<&str>| -> Vec<Value> {
+            addresses.sort_by_key(|address| {
+                (
+                    provided.split(',').position(|own| own == *address).unwrap_or(usize::MAX),
+                    address.contains(':'),
+                )
+            });
+            addresses.into_iter().map(|address| json!({ "type": kind, "address": address })).collect()
+        };
+        let nics = || self.inventory.nics(instance);
+        let internal = sorted("InternalIP", nics().flat_map(private_addresses).collect());
+        let external =
+            sorted("ExternalIP", nics().flat_map(|nic| self.inventory.public_addresses(nic)).collect());
+        [internal, external, sorted("Hostname", vec![text(node, "/metadata/name")])].concat().into()
+    }
+
+    async fn update_labels_and_taints(
+        &self,
+        node: &mut Value,
+        instance: &ResourceView,
+    ) -> anyhow::Result<()> {
+        let labels = [
+            (ZONE_LABEL, label_value(text(&instance.spec, "/zone"))),
+            (
+                "topology.kubernetes.io/region",
+                label_value(instance.metadata.region.as_deref().unwrap_or_default()),
+            ),
+            ("node.kubernetes.io/instance-type", label_value(&name_in(&instance.spec["skuRef"]))),
+        ];
+        let is_off = !is_ready(node) && status_of(instance)["powerState"] == "off";
+        let has_labels = labels.iter().all(|(key, value)| node["metadata"]["labels"][key] == **value);
+        if has_labels && !has_taint(node, UNINITIALIZED) && has_taint(node, SHUTDOWN) == is_off {
+            return Ok(());
+        }
+        let others = items(node, "/spec/taints")
+            .iter()
+            .filter(|taint| taint["key"] != UNINITIALIZED && taint["key"] != SHUTDOWN);
+        let taints: Vec<Value> = others
+            .cloned()
+            .chain(is_off.then(|| json!({ "key": SHUTDOWN, "effect": "NoSchedule" })))
+            .collect();
+        let patch = json!({
+            "metadata": { "labels": Value::from_iter(labels) },
+            "spec": { "providerID": format!("{}{}", self.provider_prefix(), instance.metadata.name), "taints": taints },
+        });
+        if self.cluster.patch(node, "", patch).await? {
+            tracing::info!(node = text(node, "/metadata/name"), is_off, "updated a node");
+        }
+        Ok(())
+    }
+}
