@@ -35,6 +35,8 @@ install_kubernetes() { # WORK ROOT
     for applet in $(chroot "$root" busybox --list); do
         ln -s /usr/local/bin/busybox "$work/base/bin/$applet"
     done
+    # Without this file, nft lists protocols as numbers. kube-proxy then takes its own entries for stale ones, and deletes them.
+    printf '%s\n' 'tcp 6' 'udp 17' 'sctp 132' >"$work/base/etc/protocols"
     copy_with_libraries "$root" "$work/base" /usr/bin/busybox /usr/sbin/nft
     add_image "$work/images" images.invalid/pause:3.10.1 '{"Entrypoint": ["sh", "-c", "trap exit TERM; sleep inf & wait"]}' "$work/base.tar"
 

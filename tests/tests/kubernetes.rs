@@ -4,6 +4,7 @@ mod chart;
 mod cloud;
 mod cluster;
 mod csi;
+mod guide;
 mod rendering;
 mod tenant;
 

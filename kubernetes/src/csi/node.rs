@@ -10,8 +10,10 @@ mod mounts;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
 use self::device::Device;
@@ -22,6 +24,10 @@ use super::wire::volume_stats::{Unit, Usage};
 use super::wire::{self, Capabilities, Empty, PathRequest, Topology};
 use super::{Reply, capabilities, logged};
 use crate::cluster::{Cluster, ZONE_LABEL};
+
+/// The longest wait for a node's zone. The kubelet waits two minutes for a call.
+const ZONE_TIMEOUT: Duration = Duration::from_secs(100);
+const ZONE_POLL_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The settings of the node service.
 #[derive(Debug, clap::Args)]
@@ -86,11 +92,23 @@ impl NodeService {
         .await
     }
 
+    /// Returns the node's zone. A new node gets its label and its route to the API server within moments, whereas an error restarts
+    /// the registrar with a delay of up to five minutes. So this waits.
     async fn zone(&self) -> Result<String, Status> {
-        let NodeSettings { node, zone, .. } = &self.settings;
-        if let Some(zone) = zone {
+        if let Some(zone) = &self.settings.zone {
             return Ok(zone.clone());
         }
+        let deadline = Instant::now() + ZONE_TIMEOUT;
+        loop {
+            match self.zone_label().await {
+                Err(_) if Instant::now() < deadline => sleep(ZONE_POLL_INTERVAL).await,
+                result => return result,
+            }
+        }
+    }
+
+    async fn zone_label(&self) -> Result<String, Status> {
+        let node = &self.settings.node;
         let object = async { Cluster::of_this_pod()?.get(&format!("nodes/{node}")).await }
             .await
             .map_err(|error| Status::unavailable(format!("Cannot read the node {node}: {error:#}")))?;

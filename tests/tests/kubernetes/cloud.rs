@@ -166,6 +166,8 @@ async fn check_balancers(fixture: &Fixture, cluster: &Kubernetes) {
            kubectl -n kube-system scale deployment rempart-cloud-controller --replicas 2"#,
     );
     wait_for_resources(fixture, 0).await;
+    let warned = cluster.run("kubectl get events --field-selector reason=SyncLoadBalancerFailed -o jsonpath='{..involvedObject.name}'");
+    assert_eq!(warned, "wrong", "the replicas do not report each other's work as failures");
 }
 
 /// None of the nodes is ready, so only Rempart's answers keep them.

@@ -24,6 +24,15 @@ fn outcome(result: Result<(), ClientError>) -> anyhow::Result<bool> {
     }
 }
 
+/// Like [`outcome`]. Another replica may have deleted a part since it was read.
+fn outcome_of_deletion(result: Result<(), ClientError>) -> anyhow::Result<bool> {
+    if result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::NotFound)) {
+        Ok(false)
+    } else {
+        outcome(result)
+    }
+}
+
 impl Round<'_> {
     /// Returns the write that creates or corrects a part; `None` if it is as wanted.
     pub(super) fn write(
@@ -64,8 +73,8 @@ impl Round<'_> {
     pub(super) async fn retire(&self, parts: &[Resource<'_>], pinned: &[&str]) -> anyhow::Result<bool> {
         let (public_ips, others): (Vec<Resource<'_>>, _) =
             parts.iter().partition(|(kind, _)| *kind == Kind::PublicIp);
-        let mut is_complete =
-            self.apply(others.into_iter().map(|part| self.deletion(part)).collect()).await?;
+        let deletions = others.into_iter().map(|part| self.deletion(part)).collect();
+        let mut is_complete = outcome_of_deletion(self.send(deletions).await)?;
         for (kind, public_ip) in public_ips {
             if !is_complete {
                 break;
@@ -79,7 +88,7 @@ impl Round<'_> {
                 Err(error) if matches!(error.code(), Some(ErrorCode::Protected | ErrorCode::UsedBy)) => {
                     self.apply(disowning).await?
                 }
-                result => outcome(result)?,
+                result => outcome_of_deletion(result)?,
             };
         }
         Ok(is_complete)
@@ -106,10 +115,13 @@ impl Round<'_> {
 
     /// Applies writes, all or none, and returns whether it did.
     pub(super) async fn apply(&self, writes: Vec<BatchWrite>) -> anyhow::Result<bool> {
-        if writes.is_empty() { Ok(true) } else { outcome(self.send(writes).await) }
+        outcome(self.send(writes).await)
     }
 
     async fn send(&self, writes: Vec<BatchWrite>) -> Result<(), ClientError> {
+        if writes.is_empty() {
+            return Ok(());
+        }
         let mut batch = Batch::default();
         batch.writes = writes;
         for change in self.workspace.client.batch(&batch, &Mode::Run).await?.changes {

@@ -21,7 +21,7 @@ fn route(cluster: &Kubernetes, worker: &Node) {
 }
 
 async fn join(fixture: &Fixture, cluster: &Kubernetes, workers: &[Node]) {
-    let network = json!({ "cniVersion": "1.0.0", "name": "pods", "plugins": [{ "type": "ptp", "ipam": { "type": "host-local", "subnet": "10.244.9.0/24" } }] });
+    let network = json!({ "cniVersion": "1.0.0", "name": "pods", "plugins": [{ "type": "ptp", "ipam": { "type": "host-local", "subnet": "10.244.9.0/24", "routes": [{ "dst": "0.0.0.0/0" }] } }] });
     let script = format!(
         "mkdir -p /etc/cni/net.d && echo '{network}' >/etc/cni/net.d/pods.conflist &&
          echo KUBELET_EXTRA_ARGS=--cloud-provider=external >/etc/default/kubelet &&

@@ -45,8 +45,9 @@ async fn driver_passes_csi_sanity() {
         // The others test optional calls. A capability that the driver stopped announcing would skip more.
         assert!(summary.contains(" 65 Passed"), "{summary}");
     }
-    let leftovers = run(&mut node.ssh(&fixture, &[], "ls /sys/block; grep csi- /proc/mounts || true"))
-        .expect("a listing");
+    let leftovers =
+        run(&mut node.ssh(&fixture, &[], "ls /sys/block | grep vd; grep csi- /proc/mounts || true"))
+            .expect("a listing");
     assert_eq!(
         String::from_utf8_lossy(&leftovers.stdout),
         "vda\nvdb\n",
