@@ -48,7 +48,7 @@ pub(super) fn collect(sources: ReportSources<'_>) -> Option<wire::Everything> {
     volumes.extend(orphans_with(Part::Volume));
     let volumes = volumes.into_iter().filter(|uid| !is_stale(Object::Volume(*uid))).map(|uid| {
         let record = ledger.volumes.get(&uid);
-        wire::Thing {
+        let item = wire::Thing {
             uid: uid.to_string(),
             kind: wire::ThingKind::Volume.into(),
             here: world.volumes.contains_key(&uid) || has_orphan(&uid, Part::Volume),
@@ -58,7 +58,8 @@ pub(super) fn collect(sources: ReportSources<'_>) -> Option<wire::Everything> {
             pool: record.and_then(|record| last_desired::volume(&record.volume).pool),
             uploaded: record.and_then(|record| record.volume.uploaded()).unwrap_or_default().to_owned(),
             ..wire::Thing::default()
-        }
+        };
+        (item, record.is_some_and(|record| record.listed))
     });
     let mut instances: BTreeSet<Uuid> = ledger.instances.keys().copied().collect();
     instances.extend(orphans_with(Part::Domain));
@@ -83,7 +84,10 @@ pub(super) fn collect(sources: ReportSources<'_>) -> Option<wire::Everything> {
                 &world.boot_id,
             ));
         }
-        item
+        (item, record.is_some_and(|record| record.listed))
     });
-    Some(wire::Everything { ledger: Some(stamp_message(stamp)), things: volumes.chain(instances).collect() })
+    // The record of an object outlives its move to another host and its quarantine. Reporting it would claim the object for this host.
+    let things =
+        volumes.chain(instances).filter(|(item, is_listed)| item.here || *is_listed).map(|(item, _)| item);
+    Some(wire::Everything { ledger: Some(stamp_message(stamp)), things: things.collect() })
 }

@@ -82,6 +82,15 @@ fn inventory_covers_host_and_ledger_under_the_requested_stamp() {
 }
 
 #[test]
+fn inventory_omits_objects_that_have_left_the_host() {
+    let mut scene = fixture();
+    scene.ledger.volumes.get_mut(&VOLUME).map(Arc::make_mut).unwrap().listed = false;
+    scene.world.domains = Some(BTreeMap::new());
+    let items = scene.inventory().unwrap().things;
+    assert_eq!(Vec::from_iter(items.into_iter().map(|item| item.uid)), [STRAY.to_string()]);
+}
+
+#[test]
 fn inventory_requires_a_request_and_an_observation() {
     let mut unasked = fixture();
     unasked.ledger.inventory_stamp = None;
