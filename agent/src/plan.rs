@@ -413,6 +413,13 @@ pub enum Obstacle {
     ShrinkRefused,
     /// A domain uses the volume that should go.
     VolumeInUse,
+    /// Another running guest has one of the instance's volumes open.
+    VolumeOfOtherGuest {
+        /// The volume's uid.
+        volume: Uuid,
+        /// The uid of the other guest's instance.
+        guest: Uuid,
+    },
     /// A domain of ours that the ledger does not hold might use the volume.
     UnexpectedDomain,
     /// An encrypted volume's key is missing; it arrives with the controllers' next message.

@@ -59,6 +59,10 @@ pub(super) enum MigrationError {
     GuestStopped,
     #[error("the guest has the unknown disk {0}; stop the instance first")]
     UnknownDisk(String),
+    #[error(
+        "volume {volume} is in use by the guest {guest}; attach it to that instance again, or stop that guest"
+    )]
+    VolumeOfOtherGuest { volume: Uuid, guest: Uuid },
     #[error("the source has too little disk space for the guest's writes; free some, or migrate cold")]
     NoSpaceForOverlays,
     #[error("{0}")]

@@ -35,6 +35,7 @@ impl Migrations {
 
     fn send_trial_offer(self: &Arc<Self>, migration: &Migration) -> Result<()> {
         self.check_keys_of_guest(migration)?;
+        self.check_unshared(migration)?;
         let offer = self.offer(migration, &Mirror { disks: Vec::new(), target: MirrorTarget::Volume })?;
         let mut channel = self.open(migration, Purpose::Files, self.cancelled(migration.uid))?;
         channel

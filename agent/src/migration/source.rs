@@ -86,6 +86,7 @@ impl Migrations {
         if guest.is_some() != migration.live.is_some() {
             return Err(MigrationError::PowerChanged);
         }
+        self.check_unshared(migration)?;
         // The connection comes before the overlays, so that an unreachable target leaves the guest untouched.
         let (mut channel, target) = self.connect(migration, Purpose::Files, self.cancelled(migration.uid))?;
         self.check_target_method(migration, target)?;
@@ -112,6 +113,20 @@ impl Migrations {
             Some(guest) => self.send_guest(migration, &guest, &mirror, &layout, handover, meter),
             None => self.hand_over(migration, handover),
         }
+    }
+
+    /// Fails if a guest that stays here has one of the volumes open, because its later writes would be lost. A restored control plane
+    /// does not know the attachments that were made after its backup.
+    pub(super) fn check_unshared(&self, migration: &Migration) -> Result<()> {
+        let ledger = self.ledger();
+        for (volume, _) in migration.volumes() {
+            for guest in ledger.users(volume).filter(|user| Some(*user) != migration.instance()) {
+                if self.domain(guest)?.is_some_and(|domain| domain.has_open(volume)) {
+                    return Err(MigrationError::VolumeOfOtherGuest { volume, guest });
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Returns a test for whether the transfer should end. A restored cluster must find the members on one host.

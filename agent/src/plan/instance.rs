@@ -55,7 +55,10 @@ fn present(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&D
         if (running || record.instance.power.on) && volume::is_incomplete(input, *volume) {
             return false;
         }
-        if is_attached(volume) { volume::is_usable(input, *volume) } else { volume::is_ready(input, *volume) }
+        if is_attached(volume) {
+            return volume::is_usable(input, *volume);
+        }
+        volume::is_ready(input, *volume) && other_guest(input, uid, *volume).is_none()
     };
     let mut waiting: Vec<Uuid> = record.instance.volumes().filter(|volume| !is_available(volume)).collect();
     let mut power = power::plan(power::PowerInput {
@@ -111,7 +114,7 @@ fn present(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&D
         plan.progress = match waiting.is_empty() {
             true if is_done => Progress::Reached,
             true => Progress::Working,
-            false => Progress::Blocked(Obstacle::Volumes(waiting)),
+            false => Progress::Blocked(volume_obstacle(input, uid, waiting)),
         };
         return plan;
     }
@@ -129,7 +132,7 @@ fn present(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&D
         // The guest cannot start, but a power-off is still recorded.
         let moves = if starts { Vec::new() } else { power.moves };
         let mut plan = ObjectPlan::new(power_actions(input, record, moves), claims(record));
-        plan.progress = Progress::Blocked(Obstacle::Volumes(waiting));
+        plan.progress = Progress::Blocked(volume_obstacle(input, uid, waiting));
         return plan;
     }
     if starts && let Some(obstacle) = volume::missing_key(input, record.instance.volumes()) {
@@ -144,6 +147,22 @@ fn present(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&D
         plan.after = after;
     }
     plan
+}
+
+/// Returns a running guest other than `instance` that has a volume open. A restored control plane does not know the attachments that
+/// were made after its backup, and Ceph would admit a second writer from the same host.
+fn other_guest(input: PlanInput<'_>, instance: Uuid, volume: Uuid) -> Option<Uuid> {
+    let domains = input.world.domains.as_ref()?;
+    let has_volume = |user: &Uuid| domains.get(user).is_some_and(|domain| domain.has_open(volume));
+    input.ledger.users(volume).filter(|user| *user != instance).find(has_volume)
+}
+
+/// Returns the obstacle of an instance that waits for these volumes.
+fn volume_obstacle(input: PlanInput<'_>, instance: Uuid, waiting: Vec<Uuid>) -> Obstacle {
+    let taken = waiting.iter().find_map(|&volume| {
+        Some(Obstacle::VolumeOfOtherGuest { volume, guest: other_guest(input, instance, volume)? })
+    });
+    taken.unwrap_or(Obstacle::Volumes(waiting))
 }
 
 /// Returns whether every file system that the guest found full has free space again.

@@ -66,6 +66,11 @@ pub fn of_obstacle(obstacle: &Obstacle) -> Failure {
         Obstacle::VolumeInUse => {
             failure("VolumeInUse", "The volume is still attached to an instance.", "a domain uses the volume")
         }
+        Obstacle::VolumeOfOtherGuest { volume, guest } => failure(
+            "VolumeInUse",
+            "A volume of the instance is in use by another guest. Detach the volume, or stop that guest.",
+            format!("domain {guest} has volume {volume} open"),
+        ),
         Obstacle::UnexpectedDomain => failure(
             "VolumeMayBeInUse",
             "The volume may still be in use. An operator must investigate.",

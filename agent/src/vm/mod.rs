@@ -172,6 +172,13 @@ pub struct Domain {
     pub attached: AttachedDevices,
 }
 
+impl Domain {
+    /// Returns whether the domain runs with a volume attached.
+    pub fn has_open(&self, volume: Uuid) -> bool {
+        self.running && self.attached.disks.contains_key(&volume)
+    }
+}
+
 /// A domain that has a QEMU.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunningDomain {

@@ -394,6 +394,35 @@ fn disk_forgotten_by_a_restore_keeps_its_port() {
 }
 
 #[test]
+fn volume_that_another_guest_has_open_is_neither_hot_plugged_nor_booted_with() {
+    let mut fixture = Fixture::settled();
+    with_data(&mut fixture, 1);
+    fixture.drive_for(1);
+    let guest = Uuid::from_u128(0xf);
+    let instance = Instance { uid: guest, hardware: None, ..instance() };
+    fixture.ledger.put_instance(InstanceRecord {
+        listed: false,
+        former_volumes: [OTHER].into(),
+        instance,
+        ..record()
+    });
+    let mut domain = Domain { uuid: guest, ..fixture.domain().clone() };
+    domain.attached.disks = [(OTHER, 1)].into();
+    fixture.world.domains.as_mut().unwrap().insert(guest, domain);
+    let taken = Some(Obstacle::VolumeOfOtherGuest { volume: OTHER, guest });
+    check(&fixture, &[]);
+    assert_eq!(obstacle(&fixture, Object::Instance(INSTANCE)), taken);
+
+    fixture.power(true, 2, true);
+    fixture.drive();
+    assert!(!fixture.domain().running);
+    assert_eq!(obstacle(&fixture, Object::Instance(INSTANCE)), taken);
+    fixture.world.domains.as_mut().unwrap().get_mut(&guest).unwrap().running = false;
+    fixture.drive();
+    assert!(fixture.domain().has_open(OTHER));
+}
+
+#[test]
 fn pending_detach_completes_when_the_guest_stops() {
     let mut fixture = Fixture::settled();
     with_data(&mut fixture, 1);
