@@ -60,6 +60,17 @@ impl ResourceView {
         response::parse(&self.spec)
     }
 
+    /// Returns the body of a PUT that keeps the labels, annotations, extensions and spec.
+    pub fn to_body(&self) -> serde_json::Value {
+        let map = |map: &Option<StringMap>| map.clone().unwrap_or_default();
+        serde_json::json!({
+            "labels": map(&self.labels),
+            "annotations": map(&self.annotations),
+            "extensions": map(&self.extensions),
+            "spec": self.spec,
+        })
+    }
+
     /// Parses the status as the type of its kind ([`crate::compute::InstanceStatus`], ...). [`crate::Status`] works for every kind.
     ///
     /// # Errors

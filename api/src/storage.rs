@@ -106,6 +106,9 @@ pub struct VolumeStatus {
     /// Whether the volume's host lacks its customer-managed key. A running guest keeps its access; other operations wait for the key.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub locked: bool,
+    /// Whether the volume was created empty, and no instance has used it yet.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub blank: bool,
     /// Whether a TPM belongs to the volume, because a Windows instance has booted from it or from its source.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub tpm: bool,

@@ -7,7 +7,7 @@
 use rempart_api::client::{Client, ClientError};
 use rempart_api::{Kind, Reference, Urn};
 use serde::Deserialize as _;
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 
 use crate::convert::to_api;
 use crate::kinds::{RESOURCES, Resource};
@@ -92,17 +92,11 @@ fn certificate_lists(spec: &mut Json) -> impl Iterator<Item = &mut Vec<Json>> {
 /// When the server refuses, or the holder changes concurrently.
 pub async fn detach(client: &Client, holder: &Urn, target: &Urn) -> Result<bool, ClientError> {
     let view = client.get(holder).await?;
-    let mut spec = view.spec.clone();
-    remove_reference(&mut spec, holder, target);
-    if spec == view.spec {
+    let mut body = view.to_body();
+    remove_reference(&mut body["spec"], holder, target);
+    if body["spec"] == view.spec {
         return Ok(false);
     }
-    let body = json!({
-        "labels": view.labels.unwrap_or_default(),
-        "annotations": view.annotations.unwrap_or_default(),
-        "extensions": view.extensions.unwrap_or_default(),
-        "spec": spec,
-    });
     client.put_if(holder, &body, view.metadata.resource_version).await.map(|_| true)
 }
 
@@ -123,6 +117,8 @@ fn remove_reference(spec: &mut Json, holder: &Urn, target: &Urn) {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn urn(kind: Kind, name: &str) -> Urn {

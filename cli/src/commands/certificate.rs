@@ -62,7 +62,8 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
     let written = match session.find(&urn).await? {
         None => session.create(&urn, &json!({ "spec": spec })).await,
         Some(old) => {
-            let body = json!({ "labels": old.labels, "annotations": old.annotations, "extensions": old.extensions, "spec": spec });
+            let mut body = old.to_body();
+            body["spec"] = spec;
             session.put(&urn, &body, old.metadata.resource_version).await.map(|(_, view)| view)
         }
     };

@@ -190,12 +190,7 @@ async fn read_and_write<T>(
     let mut attempt = 1;
     loop {
         let view = session.get(urn).await?;
-        let mut body = json!({ "spec": view.spec });
-        for (name, map) in
-            [("labels", &view.labels), ("annotations", &view.annotations), ("extensions", &view.extensions)]
-        {
-            body[name] = json!(map.clone().unwrap_or_default());
-        }
+        let mut body = view.to_body();
         let before = body.clone();
         let outcome = change(&mut body)?;
         if body == before && !write_unchanged {

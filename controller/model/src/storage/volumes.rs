@@ -103,6 +103,7 @@ impl SpecRules for BlockStorageSpec {
         fields.set_some("customerKey", volume.customer_key.is_some().then_some(true));
         fields.set_some("locked", volume.locked.then_some(true));
         fields.set_some("encrypted", volume.encrypted.then_some(true));
+        fields.set_some("blank", volume.is_blank().then_some(true));
         fields.set_some("tpm", volume.has_tpm.then_some(true));
         fields.set_some("upload", volume.upload.as_deref());
     }

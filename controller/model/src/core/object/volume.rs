@@ -104,6 +104,15 @@ impl VolumeDetail {
         !self.work.is_provisioned() || self.work.observed().failure.is_some()
     }
 
+    /// Returns whether the volume was created empty, and has never been on a host.
+    pub(crate) fn is_blank(&self) -> bool {
+        let has_source = self.content.is_some()
+            || self.copied_from.is_some()
+            || self.restored_from().is_some()
+            || self.upload.is_some();
+        !has_source && !self.gone && self.work.placement().is_none() && !self.work.is_provisioned()
+    }
+
     /// Returns whether the volume awaits the rest of its upload, or its verification.
     pub fn is_incomplete(&self) -> bool {
         self.upload.as_ref().is_some_and(|upload| upload.state != UploadState::Complete)
