@@ -26,7 +26,6 @@ const MAX_INTERVAL: Duration = Duration::from_secs(20);
 struct Round<'a> {
     workspace: &'a Workspace,
     cluster: &'a Cluster,
-    /// The uid of the namespace `kube-system`, which tells clusters of the same name apart.
     cluster_uid: &'a str,
     inventory: &'a Inventory,
     parts: balancers::PartsByService<'a>,
@@ -71,10 +70,10 @@ async fn reconcile_and_wait(workspace: &Workspace, cluster: &Cluster) {
 async fn reconcile(workspace: &Workspace, cluster: &Cluster) -> anyhow::Result<(ObjectList, ObjectList)> {
     // A balancer is created after its service. In this order, one without a service is therefore left over, not new.
     let inventory = Inventory::read(workspace).await?;
-    let cluster_uid = text(&cluster.get("namespaces/kube-system").await?, "/metadata/uid").to_owned();
+    let cluster_uid = cluster.uid().await?;
     let (mut nodes, mut services) = (cluster.list("nodes").await?, cluster.list("services").await?);
-    let parts = balancers::own_parts(workspace, &inventory, &cluster_uid);
-    let round = Round { workspace, cluster, cluster_uid: &cluster_uid, inventory: &inventory, parts };
+    let parts = balancers::own_parts(workspace, &inventory, cluster_uid);
+    let round = Round { workspace, cluster, cluster_uid, inventory: &inventory, parts };
     for node in &mut nodes.items {
         let outcome = round.reconcile_node(node).await;
         round.report(node, "SyncNodeFailed", outcome).await;

@@ -9,6 +9,7 @@ use anyhow::{Context as _, bail};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
+use tokio::sync::OnceCell;
 
 /// The standard label with the zone of a node. It is also the CSI driver's topology key.
 pub(crate) const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
@@ -21,6 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Cluster {
     http: reqwest::Client,
     url: String,
+    uid: OnceCell<String>,
 }
 
 /// The objects of one kind, at one resource version.
@@ -72,7 +74,7 @@ impl Cluster {
         let authorities = reqwest::Certificate::from_pem_bundle(credential("ca.crt")?.as_bytes())?;
         let http =
             reqwest::Client::builder().no_proxy().timeout(TIMEOUT).tls_certs_only(authorities).build()?;
-        Ok(Cluster { http, url: format!("https://{host}:{port}/api/v1") })
+        Ok(Cluster { http, url: format!("https://{host}:{port}/api/v1"), uid: OnceCell::new() })
     }
 
     /// Reads the token each time, because the kubelet renews it.
@@ -83,6 +85,13 @@ impl Cluster {
     /// Reads the object at `path`, which is relative to `/api/v1`.
     pub(crate) async fn get(&self, path: &str) -> anyhow::Result<Value> {
         Ok(checked(self.request(Method::GET, path)?.send().await?).await?.json().await?)
+    }
+
+    /// Returns the uid of the namespace `kube-system`, which tells clusters of the same name apart. It never changes.
+    pub(crate) async fn uid(&self) -> anyhow::Result<&str> {
+        let read =
+            async || anyhow::Ok(text(&self.get("namespaces/kube-system").await?, "/metadata/uid").to_owned());
+        Ok(self.uid.get_or_try_init(read).await?)
     }
 
     /// Lists `nodes` or `services`. The list is current, not cached, so it proves that an object is gone.

@@ -126,7 +126,7 @@ impl Workspace {
     /// Writes a resource that was read and then changed. Fails with 412 if somebody else has changed it since.
     pub(crate) async fn update(&self, kind: Kind, changed: &ResourceView) -> Result<(), ClientError> {
         let urn = self.urn(kind, &changed.metadata.name);
-        self.client.put_if(&urn, &body_of(changed), changed.metadata.resource_version).await.map(drop)
+        self.client.put_if(&urn, &changed.to_body(), changed.metadata.resource_version).await.map(drop)
     }
 }
 
@@ -135,17 +135,6 @@ pub(crate) fn unmarked(resource: &ResourceView) -> ResourceView {
     let mut unmarked = resource.clone();
     unmarked.labels.get_or_insert_default().remove(CLUSTER_LABEL);
     unmarked
-}
-
-/// Returns the body of a PUT that keeps all of a resource.
-pub(crate) fn body_of(resource: &ResourceView) -> Value {
-    let map = |map: &Option<StringMap>| map.clone().unwrap_or_default();
-    json!({
-        "labels": map(&resource.labels),
-        "annotations": map(&resource.annotations),
-        "extensions": map(&resource.extensions),
-        "spec": resource.spec,
-    })
 }
 
 /// Returns a value from the labels, annotations or extensions of a resource.

@@ -36,6 +36,12 @@ const PART_KINDS: [Kind; 4] = [Kind::LoadBalancer, Kind::Nic, Kind::PublicIp, Ki
 /// A resource with its kind.
 type Resource<'a> = (Kind, &'a ResourceView);
 
+/// The NIC of a node that receives traffic.
+pub(super) struct Member<'a> {
+    nic: &'a ResourceView,
+    network: Option<Urn>,
+}
+
 /// The parts that a cluster has created and not deleted, by the uid of their service and in the order of deletion.
 pub(super) type PartsByService<'a> = BTreeMap<&'a str, Vec<Resource<'a>>>;
 
@@ -66,8 +72,8 @@ fn needs_balancer(service: &Value) -> bool {
 }
 
 impl Round<'_> {
-    /// Returns the NICs of the nodes that receive traffic. Health checks avoid the failed ones faster than readiness would.
-    pub(super) fn members(&self, nodes: &[Value]) -> Vec<&ResourceView> {
+    /// Returns the nodes that receive traffic. Health checks avoid the failed ones faster than readiness would.
+    pub(super) fn members(&self, nodes: &[Value]) -> Vec<Member<'_>> {
         let eligible = nodes.iter().filter(|node| {
             node["metadata"]["labels"][EXCLUDED_LABEL].is_null() && !has_taint(node, TO_BE_DELETED)
         });
@@ -77,7 +83,8 @@ impl Round<'_> {
             let first = text(node, "/status/addresses/0/address");
             self.inventory.nics(instance).find(|nic| private_addresses(nic).any(|address| address == first))
         });
-        nics.filter(|nic| nic.metadata.deleted_at.is_none()).collect()
+        let nics = nics.filter(|nic| nic.metadata.deleted_at.is_none());
+        nics.map(|nic| Member { nic, network: self.network_of(nic) }).collect()
     }
 
     fn network_of(&self, nic: &ResourceView) -> Option<Urn> {
@@ -91,7 +98,7 @@ impl Round<'_> {
     pub(super) async fn reconcile_service(
         &self,
         service: &mut Value,
-        members: &[&ResourceView],
+        members: &[Member<'_>],
     ) -> anyhow::Result<()> {
         let finalizers = items(service, "/metadata/finalizers");
         let others: Vec<Value> =
@@ -119,15 +126,16 @@ impl Round<'_> {
         Ok(())
     }
 
-    async fn provide_balancer(&self, service: &mut Value, members: &[&ResourceView]) -> anyhow::Result<()> {
+    async fn provide_balancer(&self, service: &mut Value, members: &[Member<'_>]) -> anyhow::Result<()> {
         let existing = self.parts_of(service);
         let own_nic = existing.iter().find(|(kind, _)| *kind == Kind::Nic).map(|(_, nic)| *nic);
         let in_subnet = own_nic
-            .or(members.first().copied())
+            .or(members.first().map(|member| member.nic))
             .context("The cluster has no initialised node that may receive traffic.")?;
         let network = self.network_of(in_subnet);
-        let in_network = members.iter().filter(|member| self.network_of(member) == network);
-        let member_names: BTreeSet<&str> = in_network.map(|member| member.metadata.name.as_str()).collect();
+        let in_network = members.iter().filter(|member| member.network == network);
+        let member_names: BTreeSet<&str> =
+            in_network.map(|member| member.nic.metadata.name.as_str()).collect();
         let wanted = parts::of_service(service, &in_subnet.spec["subnetRef"], &member_names)?;
 
         let is = |part: &Part, (kind, resource): &Resource<'_>| {

@@ -17,7 +17,7 @@ pub(super) struct Disk {
     pub(super) origin: Origin,
 }
 
-/// What is known about the contents of a volume. It decides how a node proves the volume blank before formatting it.
+/// The origin of a volume's contents, which determines how a node proves the volume blank before formatting it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
     /// The driver created it empty, for a file system.

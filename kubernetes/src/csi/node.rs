@@ -138,8 +138,8 @@ fn stage(request: &wire::StageRequest) -> Result<Empty, Status> {
         let found = file_system::prepare(&device.path(), disk.origin, &options)?;
         mounts::mount(&device, found, &options, path)?;
     }
-    // The volume may be larger than its snapshot, or may have grown while it was detached. It is usable all the same, and after an
-    // error the kubelet would never unmount it.
+    // The volume may be larger than its snapshot, or may have grown while it was detached. A failed resize is not fatal: the
+    // file system is usable, and the kubelet never unstages a volume whose staging failed.
     if !options.is_read_only
         && let Err(status) = file_system::grow(&device, path)
     {

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::parts::{Part, is_same_spec};
 use super::{CLUSTER_UID, Resource, Round, SERVICE, SERVICE_UID};
 use crate::cluster::text;
-use crate::workspace::{body_of, unmarked};
+use crate::workspace::unmarked;
 
 /// Returns whether a batch was applied. It is no error that a part has changed since it was read, for example by another replica.
 fn outcome(result: Result<(), ClientError>) -> anyhow::Result<bool> {
@@ -96,7 +96,8 @@ impl Round<'_> {
 
     fn update(&self, kind: Kind, changed: &ResourceView) -> BatchWrite {
         let mut write = self.batch_write(kind, &changed.metadata.name);
-        (write.body, write.if_unmodified_since) = (Some(body_of(changed)), changed.metadata.resource_version);
+        (write.body, write.if_unmodified_since) =
+            (Some(changed.to_body()), changed.metadata.resource_version);
         write
     }
 

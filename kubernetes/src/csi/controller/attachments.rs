@@ -8,18 +8,17 @@ use serde_json::{Value, json};
 use tonic::Status;
 
 use super::errors::condition;
-use super::volumes::{USED, Volume};
+use super::volumes::Volume;
 use super::{ControllerService, Progress, wait_for};
+use crate::cluster::items;
 use crate::csi::attachment::Disk;
 use crate::csi::request::{Access, required};
 use crate::csi::wire::{AttachRequest, Attachment, DetachRequest, Empty};
 
 /// The reason of an instance whose guest has not released some volume yet. That does not delay its attachments.
 const WAITS_FOR_GUEST: &str = "WaitsForGuest";
-
-fn data_volumes(instance: &ResourceView) -> &[Value] {
-    instance.spec["dataVolumes"].as_array().map_or(&[], Vec::as_slice)
-}
+/// The reasons of a volume whose data is lost.
+const LOST: [&str; 2] = ["VolumeLost", "VolumeNotRecovered"];
 
 fn with_data_volumes(instance: &ResourceView, entries: impl Iterator<Item = Value>) -> ResourceView {
     let mut changed = instance.clone();
@@ -43,13 +42,13 @@ impl ControllerService {
 
     async fn advance_attachment(&self, id: &str, node: &str) -> Result<Progress<Attachment>, Status> {
         let volume = self.volume(id).await?;
-        let instance = self.existing(Kind::Instance, node).await?;
-        if self.workspace.owns(&volume.view) && volume.annotation(USED).is_none() {
-            let mut used = volume.view;
-            used.annotations.get_or_insert_default().insert(USED.to_owned(), "true".to_owned());
-            return self.change(Kind::BlockStorage, &used).await;
+        // An instance with a lost volume neither completes other attachments nor boots.
+        let of_volume = condition(&volume.view);
+        if LOST.contains(&of_volume.reason.as_str()) {
+            return Err(Status::failed_precondition(of_volume.text));
         }
-        let entries = data_volumes(&instance);
+        let instance = self.existing(Kind::Instance, node).await?;
+        let entries = items(&instance.spec, "/dataVolumes");
         if !entries.iter().any(|entry| self.refers_to(&instance, entry, id)) {
             // Rempart refuses this while another instance has the volume.
             let added = json!({ "deviceRef": format!("block-storages/{id}") });
@@ -84,7 +83,7 @@ impl ControllerService {
         let Some(instance) = self.find(Kind::Instance, holder).await? else {
             return Ok(Progress::Done(Empty {}));
         };
-        let entries = data_volumes(&instance);
+        let entries = items(&instance.spec, "/dataVolumes");
         let is_this = |entry: &Value| self.refers_to(&instance, entry, id);
         // An instance that is being deleted cannot be changed, and releases its volumes by itself.
         if entries.iter().any(is_this) && instance.metadata.deleted_at.is_none() {

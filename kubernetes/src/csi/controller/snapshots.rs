@@ -4,12 +4,12 @@
 //! snapshot* is stored as another volume that is never attached. Like a snapshot it counts towards the quota, and it uses no space.
 
 use rempart_api::snapshot::SnapshotStatus;
-use rempart_api::{ErrorCode, Kind, ResourceView, Timestamp};
+use rempart_api::{Kind, ResourceView, Timestamp};
 use serde_json::json;
 use tonic::{Code, Status};
 
 use super::errors::IntoStatus as _;
-use super::volumes::{USED, Volume, ZONE, provenance};
+use super::volumes::{Volume, ZONE, provenance};
 use super::{ControllerService, Progress, wait_for};
 use crate::csi::request::{GIB, check_parameters, required, resource_name};
 use crate::csi::wire::{self, CreateSnapshotRequest, CreatedSnapshot, Empty};
@@ -106,24 +106,14 @@ impl ControllerService {
         let mut annotations = provenance(&request.parameters, "volumesnapshot");
         annotations.insert(SNAPSHOT_OF.to_owned(), request.volume_id.clone());
         annotations.extend(self.zone_of(&volume).await?.map(|zone| (ZONE.to_owned(), zone)));
-        let create = async |kind, spec| {
-            let body = self.workspace.marked(name, annotations.clone(), spec);
-            self.workspace.client.create(&self.workspace.urn(kind, name), &body).await
+        let (kind, spec) = if volume.status.blank {
+            (Kind::BlockStorage, volume.view.spec)
+        } else {
+            let source = format!("block-storages/{}", request.volume_id);
+            (Kind::Snapshot, json!({ "blockStorageRef": source, "quiesce": quiesce }))
         };
-        let spec =
-            json!({ "blockStorageRef": format!("block-storages/{}", request.volume_id), "quiesce": quiesce });
-        // Rempart also sends this code while it restores a volume from a backup, so the code alone does not prove it blank.
-        let is_unused = self.workspace.owns(&volume.view)
-            && volume.was_created_empty()
-            && volume.annotation(USED).is_none()
-            && volume.holder().is_none()
-            && volume.status.storage.backed_up_at.is_none();
-        let created = match create(Kind::Snapshot, spec).await {
-            Err(error) if is_unused && error.code() == Some(ErrorCode::NotProvisioned) => {
-                create(Kind::BlockStorage, volume.view.spec.clone()).await
-            }
-            created => created,
-        };
+        let body = self.workspace.marked(name, annotations, spec);
+        let created = self.workspace.client.create(&self.workspace.urn(kind, name), &body).await;
         // The snapshotter takes `ResourceExhausted` for work in progress, and would not let the user delete the request.
         created.into_status().map_err(|status| match status.code() {
             Code::ResourceExhausted => Status::failed_precondition(status.message()),

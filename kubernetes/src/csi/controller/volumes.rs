@@ -30,8 +30,6 @@ const SOURCE: &str = "kubernetes.source";
 /// The annotation with the volume mode of the claim: `Filesystem` or `Block`.
 const MODE: &str = "kubernetes.volume-mode";
 const FILESYSTEM_MODE: &str = "Filesystem";
-/// The annotation that a volume gets before its first attachment.
-pub(super) const USED: &str = "kubernetes.used";
 
 /// The largest page that the API returns.
 const MAX_PAGE: u32 = 10_000;
@@ -60,7 +58,7 @@ impl Volume {
     }
 
     /// Returns whether the volume was created without an image, a snapshot or a backup.
-    pub(super) fn was_created_empty(&self) -> bool {
+    fn was_created_empty(&self) -> bool {
         let mut extensions = self.view.extensions.iter().flat_map(StringMap::keys);
         self.spec.source_image_ref.is_none()
             && self.status.upload.is_none()

@@ -17,7 +17,7 @@ use crate::csi::attachment::Origin;
 use crate::csi::request::{FileSystem, MountOptions};
 
 const MARKER: &[u8; 48] = b"rempart-csi: this disk is being formatted (v1)\r\n";
-/// Just below the smallest size of a volume, where a new file system has free space. If `mkfs` overwrites the marker all the same and
+/// Just below the smallest size of a volume, where a new file system has free space. If `mkfs` does overwrite the marker and
 /// is then interrupted, the disk is refused like one with data.
 const MARKER_OFFSET: u64 = (1 << 30) - (1 << 20);
 

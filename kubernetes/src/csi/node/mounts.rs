@@ -117,7 +117,7 @@ pub(super) fn bind(device: &Device, source: &Path, target: &Path, is_read_only: 
 
 /// Removes all mounts at `path`.
 pub(super) fn unmount(path: &Path) -> Result<(), Status> {
-    // A file system that has lost its disk answers with an error, and must be unmounted all the same.
+    // `statx` fails on a stale mount, whose disk has been detached. Such a mount must be removed too.
     while !matches!(mount_point(path), Ok(None)) {
         run("umount", &["--no-canonicalize", "--"], &[path], &[0])?;
     }
