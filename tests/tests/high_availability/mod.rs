@@ -7,7 +7,7 @@ mod figures;
 mod partitions;
 mod recovery;
 mod second_failure;
-mod site;
+pub(crate) mod site;
 mod uefi;
 
 use std::time::Duration;

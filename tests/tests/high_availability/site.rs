@@ -17,7 +17,7 @@ use crate::migration::scenario::{Scenario, host, with_pool};
 use crate::traffic::fixture::Fixture;
 
 /// The storage SKU of volumes in Ceph.
-pub(super) const CEPH_SKU: &str = "rbd";
+pub(crate) const CEPH_SKU: &str = "rbd";
 
 /// The lowest value of the setting `dead-host-seconds`.
 pub(super) const FASTEST_FAILOVER: (&str, &str) = ("REMPART_DEAD_HOST_SECONDS", "7");
@@ -26,8 +26,8 @@ pub(super) const FASTEST_FAILOVER: (&str, &str) = ("REMPART_DEAD_HOST_SECONDS", 
 const FENCE_WINDOW: Duration = Duration::from_secs(25);
 
 /// The test environment. Fields are dropped in order, so guests stop before Ceph.
-pub(super) struct Site {
-    pub(super) scenario: Scenario,
+pub(crate) struct Site {
+    pub(crate) scenario: Scenario,
     /// Each host's path to the controllers.
     pub(super) forwarders: Vec<Forwarder>,
     /// The hosts that have been frozen or have lost power.
@@ -59,7 +59,7 @@ pub(super) fn plug_in(
 
 impl Site {
     /// Starts `hosts` hosts, `replicas` controllers, and a guest with volumes of these SKUs.
-    pub(super) async fn open(hosts: usize, replicas: usize, boot_sku: &str, data_sku: Option<&str>) -> Site {
+    pub(crate) async fn open(hosts: usize, replicas: usize, boot_sku: &str, data_sku: Option<&str>) -> Site {
         Site::open_with(hosts, replicas, async |fixture| Scenario::open(fixture, boot_sku, data_sku).await)
             .await
     }
@@ -170,7 +170,7 @@ impl Site {
     }
 
     /// Cuts the power of the guest's host, so that none of its connections is closed. Returns the time of the cut.
-    pub(super) fn cut_power(&mut self) -> Instant {
+    pub(crate) fn cut_power(&mut self) -> Instant {
         let began = self.freeze();
         self.signal(self.scenario.guest.host, Signal::KILL);
         began
@@ -201,7 +201,7 @@ impl Site {
     }
 
     /// Waits until the guest runs on another host with all its records and its address. Returns the time until its QEMU ran.
-    pub(super) async fn wait_for_restart(&mut self, failed_at: Instant) -> Duration {
+    pub(crate) async fn wait_for_restart(&mut self, failed_at: Instant) -> Duration {
         self.wait_for_new_host().await;
         let scenario = &mut self.scenario;
         let qemu = scenario.fixture.hosts[scenario.guest.host].hypervisor.qemu(&scenario.guest.uid);
@@ -223,7 +223,7 @@ impl Site {
     }
 
     /// Waits until a host's status satisfies `condition`.
-    pub(super) async fn wait_for_host(&self, position: usize, condition: impl Fn(&Value) -> bool) -> Value {
+    pub(crate) async fn wait_for_host(&self, position: usize, condition: impl Fn(&Value) -> bool) -> Value {
         self.scenario.wait_for_operator(&host(position), condition).await
     }
 

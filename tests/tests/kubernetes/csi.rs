@@ -1,14 +1,18 @@
 //! Tests the CSI driver against real controllers, hosts and guests. It always has the service account and the role of its guide.
 
 mod calls;
+mod disks;
+mod driver;
+mod failures;
 mod pods;
+mod random;
 mod sanity;
 
 use std::path::Path;
 use std::process::Command;
 
 use rempart_api::{Kind, Urn};
-use rempart_tests::{Daemon, Layout, WAIT_TIMEOUT, binary, run, until};
+use rempart_tests::{Daemon, Layout, WAIT_TIMEOUT, binary, instance, run, until};
 use serde_json::json;
 
 use super::commands;
@@ -44,6 +48,13 @@ async fn start_controller_service(server: &str, dir: &Path, workspace: &str, clu
     until("the driver to listen", WAIT_TIMEOUT, || std::os::unix::net::UnixStream::connect(&socket).is_ok())
         .await;
     daemon
+}
+
+/// Lets a node share a host with the others, which the fixture starts apart.
+async fn leave_anti_affinity_group(fixture: &Fixture, node: &str) {
+    let mut body = fixture.alice.get(&instance(node)).await.expect("it exists").to_body();
+    body["spec"]["antiAffinityGroup"] = "".into();
+    fixture.alice.put(&instance(node), &body).await.expect("accepted");
 }
 
 /// A Debian guest that root can log in to from the external network.

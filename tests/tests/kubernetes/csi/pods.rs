@@ -1,7 +1,7 @@
 //! Runs the chart `helm/csi` with the upstream sidecars and the cloud controller. The workers are Rempart guests on two hosts, and the
 //! control plane is a node in namespaces on their external network.
 
-use rempart_tests::{built_image, instance, require_program, run, until_some, volume};
+use rempart_tests::{Ceph, built_image, instance, require_program, run, until_some, volume};
 use serde_json::{Value, json};
 
 use super::{Node, create_account, install_step, start_nodes};
@@ -173,8 +173,15 @@ async fn volumes_follow_their_pods() {
     build_drivers_image();
     built_image("csi-sidecars").expect("the sidecars' images");
     let image = built_image("kubernetes-guest").expect("the workers' image");
-    let fixture = Fixture::open().await;
-    rempart_tests::create_sku(&fixture.operator, "encrypted", &[("encryption", "luks")]).await;
+    let ceph_dir = tempfile::tempdir().expect("a directory");
+    let ceph = Ceph::start(&ceph_dir.path().join("ceph")).expect("a Ceph cluster");
+    let fixture = Fixture::open_with(1, |agent, _| {
+        drop(ceph.connect(&agent.data_dir, &agent.host).expect("connected"))
+    })
+    .await;
+    // Such a volume reads as random bytes until it is formatted.
+    rempart_tests::create_sku(&fixture.operator, "encrypted", &[("encryption", "luks"), ("pool", "ceph")])
+        .await;
     let workers = start_nodes(&fixture, &image, ["worker-1", "worker-2"]).await;
     let hosts = workers.each_ref().map(|worker| fixture.domain(worker.name).expect("it runs").1);
     assert_ne!(hosts[0], hosts[1]);
