@@ -70,6 +70,7 @@ fn recovery_restores_the_newest_verified_backups_and_empties_the_host() {
         matches!(desired("saved"), Some(DesiredObject::Volume(volume)) if volume.from_backup && volume.snapshots.is_empty())
     );
     assert_eq!(desired("unsaved"), None, "a lost volume is not replaced by a blank one");
+    assert!(["saved", "unsaved"].iter().all(|name| world.status(&volume(name))["blank"].is_null()));
     refused(world.delete(&in_workspace(Kind::Backup, "new")), RefusalClass::Conflict, "will be restored");
     world.settle();
     assert_eq!(

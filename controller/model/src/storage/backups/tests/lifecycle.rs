@@ -151,6 +151,11 @@ fn backup_is_kept_until_its_restore_finishes() {
     refused(restore(&mut world, "none", 1), RefusalClass::Invalid, "does not exist");
     restore(&mut world, "b", 2).unwrap();
     refused(restore(&mut world, "c", 2), RefusalClass::Invalid, "cannot be changed");
+    world.created(&volume("empty"), volume_spec(1));
+    assert_eq!(
+        ["empty", "new", "data"].map(|name| world.status(&volume(name))["blank"] == true),
+        [true, false, false]
+    );
     refused(world.delete(&backup("b")), RefusalClass::Conflict, "will be restored from");
     world.updated(&instance("vm"), instance_with("boot", data_volumes(&["data", "new"])));
     let Some(DesiredObject::Volume(desired)) = world.state.desired(world.get(&volume("new"))) else {
