@@ -60,9 +60,9 @@ pub(super) enum MigrationError {
     #[error("the guest has the unknown disk {0}; stop the instance first")]
     UnknownDisk(String),
     #[error(
-        "volume {volume} is in use by the guest {guest}; attach it to that instance again, or stop that guest"
+        "{volume} is in use by the guest of {guest}; attach it to that instance again, or stop that guest"
     )]
-    VolumeOfOtherGuest { volume: Uuid, guest: Uuid },
+    VolumeOfOtherGuest { volume: String, guest: String },
     #[error("the source has too little disk space for the guest's writes; free some, or migrate cold")]
     NoSpaceForOverlays,
     #[error("{0}")]

@@ -9,6 +9,7 @@ use super::channel::{
 use super::files::{self, FileHead, FileRole, Throttle};
 use super::mirror::{Mirror, MirrorTarget};
 use super::{MigrationError, Migrations, Result};
+use crate::desired::Origin;
 use crate::desired::migration::{Migration, MigrationOrder};
 use crate::disk::image::ImageState;
 use crate::disk::source::DiskSource;
@@ -122,7 +123,19 @@ impl Migrations {
         for (volume, _) in migration.volumes() {
             for guest in ledger.users(volume).filter(|user| Some(*user) != migration.instance()) {
                 if self.domain(guest)?.is_some_and(|domain| domain.has_open(volume)) {
-                    return Err(MigrationError::VolumeOfOtherGuest { volume, guest });
+                    let name = |origin: Option<&Origin>, uid: Uuid| {
+                        origin.map_or_else(|| uid.to_string(), |origin| origin.reference.clone())
+                    };
+                    return Err(MigrationError::VolumeOfOtherGuest {
+                        volume: name(
+                            ledger.volumes.get(&volume).and_then(|record| record.volume.origin.as_ref()),
+                            volume,
+                        ),
+                        guest: name(
+                            ledger.instances.get(&guest).and_then(|record| record.instance.origin.as_ref()),
+                            guest,
+                        ),
+                    });
                 }
             }
         }
