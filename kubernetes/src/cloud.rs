@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use self::inventory::Inventory;
 use crate::cluster::{Cluster, ObjectList, text};
-use crate::workspace::Workspace;
+use crate::workspace::{Workspace, explain};
 
 /// The pause after each round. It merges bursts of changes, and paces the retries.
 const MIN_INTERVAL: Duration = Duration::from_secs(2);
@@ -23,7 +23,7 @@ const MIN_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_INTERVAL: Duration = Duration::from_secs(20);
 
 /// One pass over all nodes and services.
-struct Round<'a> {
+struct ReconcileRound<'a> {
     workspace: &'a Workspace,
     cluster: &'a Cluster,
     cluster_uid: &'a str,
@@ -69,11 +69,11 @@ async fn reconcile_and_wait(workspace: &Workspace, cluster: &Cluster) {
 /// Runs a round, and returns the lists of nodes and services that it has seen.
 async fn reconcile(workspace: &Workspace, cluster: &Cluster) -> anyhow::Result<(ObjectList, ObjectList)> {
     // A balancer is created after its service. In this order, one without a service is therefore left over, not new.
-    let inventory = Inventory::read(workspace).await?;
+    let inventory = Inventory::read(workspace).await.map_err(|error| anyhow::anyhow!(explain(&error)))?;
     let cluster_uid = cluster.uid().await?;
     let (mut nodes, mut services) = (cluster.list("nodes").await?, cluster.list("services").await?);
     let parts = balancers::own_parts(workspace, &inventory, cluster_uid);
-    let round = Round { workspace, cluster, cluster_uid, inventory: &inventory, parts };
+    let round = ReconcileRound { workspace, cluster, cluster_uid, inventory: &inventory, parts };
     for node in &mut nodes.items {
         let outcome = round.reconcile_node(node).await;
         round.report(node, "SyncNodeFailed", outcome).await;
@@ -87,7 +87,7 @@ async fn reconcile(workspace: &Workspace, cluster: &Cluster) -> anyhow::Result<(
     Ok((nodes, services))
 }
 
-impl Round<'_> {
+impl ReconcileRound<'_> {
     /// Reports the failure of one object, which must not delay the others.
     async fn report(&self, object: &Value, reason: &str, outcome: anyhow::Result<()>) {
         let Err(error) = outcome else { return };

@@ -3,9 +3,10 @@
 //! Objects stay JSON, and changes are merge patches, so fields that the drivers do not know are never lost.
 
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context as _, bail};
+use rempart_api::Timestamp;
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -40,6 +41,11 @@ pub(crate) fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
 /// Returns the array at a JSON pointer, or an empty one.
 pub(crate) fn items<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {
     object.pointer(pointer).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+}
+
+/// Returns the current time in whole seconds, as Kubernetes stores it.
+pub(crate) fn now() -> Timestamp {
+    Timestamp::from_unix_ms(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed() * 1000)
 }
 
 /// Returns the path of a node or a service.
@@ -141,16 +147,15 @@ impl Cluster {
         checked(self.request(Method::DELETE, &path_of(object))?.json(&options).send().await?).await.map(drop)
     }
 
-    /// Shows a warning in `kubectl describe` of a node or a service. The event's name follows from its message, so repeating it adds
-    /// none until Kubernetes has expired the first.
+    /// Shows a warning in `kubectl describe` of a node or a service. The event's name follows from its message and the object's
+    /// version, so repeating it adds none until the object changes or Kubernetes has expired the first.
     pub(crate) async fn warn(&self, object: &Value, reason: &str, message: &str) -> anyhow::Result<()> {
-        let [namespace, name, uid] =
-            ["namespace", "name", "uid"].map(|key| text(&object["metadata"], &format!("/{key}")));
+        let [namespace, name, uid, version] = ["namespace", "name", "uid", "resourceVersion"]
+            .map(|key| text(&object["metadata"], &format!("/{key}")));
         let (kind, home) = if namespace.is_empty() { ("Node", "default") } else { ("Service", namespace) };
-        let now = std::time::UNIX_EPOCH.elapsed()?.as_secs().cast_signed();
-        let now = rempart_api::Timestamp::from_unix_ms(now * 1000);
+        let now = now();
         let event = json!({
-            "metadata": { "name": format!("rempart.{:.32x}", Sha256::digest(format!("{uid} {message}"))) },
+            "metadata": { "name": format!("rempart.{:.32x}", Sha256::digest(format!("{uid} {version} {message}"))) },
             "involvedObject": { "apiVersion": "v1", "kind": kind, "namespace": namespace, "name": name, "uid": uid },
             "type": "Warning", "reason": reason, "message": message,
             "source": { "component": "rempart-cloud-controller" }, "firstTimestamp": now, "lastTimestamp": now,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use rempart_api::client::{Client, ClientError, TokenSigner};
-use rempart_api::{ErrorCode, Kind, Reference, ResourceView, StringMap, Urn};
+use rempart_api::{ErrorCode, Kind, ProblemType, Reference, ResourceView, StringMap, Urn};
 use rempart_api::{NameError, check_name, check_short_name};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -67,6 +67,13 @@ impl WorkspaceSettings {
         let authority = self.ca_file.as_ref().map(read).transpose()?;
         let client = Client::with_authority(&self.server, "", authority.as_deref().map(str::as_bytes))
             .context("cannot load the CA certificates")?;
+        tracing::info!(
+            server = self.server,
+            account,
+            key = self.private_key_id,
+            workspace = self.workspace,
+            "configured"
+        );
         Ok(Workspace {
             client: client.with_tokens(move || signer.token()).with_error_codes().patient(RETRY_PERIOD),
             tenant: TokenSigner::tenant_of(account)?.to_owned(),
@@ -128,6 +135,37 @@ impl Workspace {
         let urn = self.urn(kind, &changed.metadata.name);
         self.client.put_if(&urn, &changed.to_body(), changed.metadata.resource_version).await.map(drop)
     }
+}
+
+/// Returns the cause of a failed call, with the chart's values that may be at fault.
+pub(crate) fn explain(error: &ClientError) -> String {
+    match error {
+        ClientError::Problem(problem) => {
+            let advice = match problem.class {
+                ProblemType::Unauthorized => {
+                    ". Check rempart.serviceAccount, rempart.privateKeyId and the secret's key.pem."
+                }
+                ProblemType::Forbidden => ". Check rempart.workspace, and the roles of the service account.",
+                _ if problem.sources.iter().any(|source| source.pointer == "/spec/skuRef") => {
+                    ". Set the storage class's parameter \"sku\" to one from `rempart list storage-skus`."
+                }
+                _ => "",
+            };
+            format!("Rempart: {}{advice}", problem.detail)
+        }
+        ClientError::Transport { url, error } => {
+            let cause = anyhow::Chain::new(error).last().map(ToString::to_string).unwrap_or_default();
+            format!(
+                "There is no response from {url}: {cause}. Check rempart.server, and set rempart.hasPrivateCa if the API has a private CA."
+            )
+        }
+        other => format!("Rempart: {other}"),
+    }
+}
+
+/// Returns the word that the documentation uses for a kind.
+pub(crate) fn noun(kind: &str) -> String {
+    if kind == Kind::BlockStorage.info().name { "volume".to_owned() } else { kind.replace('-', " ") }
 }
 
 /// Returns a resource without the mark of its cluster.

@@ -8,12 +8,12 @@ mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
-use self::parts::{Part, pinned_addresses, resource_name};
-use super::Round;
+use self::parts::{BalancerPart, pinned_addresses, resource_name};
+use super::ReconcileRound;
 use super::inventory::{Inventory, name_in, private_addresses, status_of};
 use super::nodes::has_taint;
 use crate::cluster::{items, text};
@@ -71,7 +71,7 @@ fn needs_balancer(service: &Value) -> bool {
         && service["metadata"]["deletionTimestamp"].is_null()
 }
 
-impl Round<'_> {
+impl ReconcileRound<'_> {
     /// Returns the nodes that receive traffic. Health checks avoid the failed ones faster than readiness would.
     pub(super) fn members(&self, nodes: &[Value]) -> Vec<Member<'_>> {
         let eligible = nodes.iter().filter(|node| {
@@ -136,9 +136,14 @@ impl Round<'_> {
         let in_network = members.iter().filter(|member| member.network == network);
         let member_names: BTreeSet<&str> =
             in_network.map(|member| member.nic.metadata.name.as_str()).collect();
-        let wanted = parts::of_service(service, &in_subnet.spec["subnetRef"], &member_names)?;
+        let families = parts::families(service, &Vec::from_iter(private_addresses(in_subnet)))?;
+        let wanted = parts::of_service(service, &in_subnet.spec["subnetRef"], &families, &member_names)?;
+        let is_missing = |name: &&str| self.inventory.get(Kind::PublicIp, name).is_none();
+        if let Some(name) = pinned_addresses(service).into_iter().find(is_missing) {
+            bail!("The public IP {name} does not exist. Create it, or correct the service's annotation.");
+        }
 
-        let is = |part: &Part, (kind, resource): &Resource<'_>| {
+        let is_part = |part: &BalancerPart, (kind, resource): &Resource<'_>| {
             *kind == part.kind && resource.metadata.name == part.name
         };
         let mut writes = Vec::new();
@@ -146,7 +151,7 @@ impl Round<'_> {
             writes.extend(self.write(
                 service,
                 part,
-                existing.iter().find(|resource| is(part, resource)).map(|(_, resource)| *resource),
+                existing.iter().find(|resource| is_part(part, resource)).map(|(_, resource)| *resource),
             )?);
         }
         if writes.is_empty() {
@@ -161,7 +166,7 @@ impl Round<'_> {
         }
         let surplus: Vec<Resource<'_>> = existing
             .iter()
-            .filter(|resource| !wanted.iter().any(|part| is(part, resource)))
+            .filter(|resource| !wanted.iter().any(|part| is_part(part, resource)))
             .copied()
             .collect();
         self.retire(&surplus, &pinned_addresses(service)).await.map(drop)
@@ -181,9 +186,8 @@ impl Round<'_> {
                 }
             });
         }
-        let families = items(service, "/spec/ipFamilies");
-        addresses
-            .retain(|address| families.contains(&if address.contains(':') { "IPv6" } else { "IPv4" }.into()));
+        let families = parts::families(service, &Vec::from_iter(private_addresses(nic)))?;
+        addresses.retain(|address| families.contains(&parts::family_of(address)));
         // In the default mode, kube-proxy with IPVS would bind the address on each node, and so break the health checks that come from it.
         let ingress: Vec<Value> =
             addresses.iter().map(|address| json!({ "ip": address, "ipMode": "Proxy" })).collect();
@@ -194,7 +198,7 @@ impl Round<'_> {
         }
         anyhow::ensure!(
             !addresses.is_empty(),
-            "The load balancer has no address of the service's IP families."
+            "None of the public IPs in the service's annotation has one of its IP families. Name another."
         );
         Ok(())
     }

@@ -4,17 +4,22 @@
 //! its name. A ready node stays even then, because a restored control plane may have forgotten a running guest.
 
 use anyhow::ensure;
-use rempart_api::{Kind, ResourceView};
+use rempart_api::{Kind, ResourceView, Timestamp};
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::Round;
+use super::ReconcileRound;
 use super::inventory::{name_in, private_addresses, status_of};
-use crate::cluster::{ZONE_LABEL, items, text};
+use crate::cluster::{ZONE_LABEL, items, now, text};
 
 /// The taint of a kubelet with `--cloud-provider=external`, until its node is initialised.
 const UNINITIALIZED: &str = "node.cloudprovider.kubernetes.io/uninitialized";
 /// The taint of a node whose instance is off.
 const SHUTDOWN: &str = "node.cloudprovider.kubernetes.io/shutdown";
+/// The taint that makes Kubernetes delete a node's pods and detach its volumes without waiting for its kubelet.
+const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
+/// The longest wait for that. A pod that tolerates the taint keeps its volumes.
+const DETACH_TIMEOUT_MS: i64 = 120_000;
 /// The annotation with the kubelet's `--node-ip`.
 const PROVIDED_IP: &str = "alpha.kubernetes.io/provided-node-ip";
 
@@ -34,7 +39,7 @@ fn label_value(text: &str) -> String {
     short.trim_end_matches(['-', '.']).to_owned()
 }
 
-impl Round<'_> {
+impl ReconcileRound<'_> {
     /// Returns the beginning of the provider ids of this workspace. The instance's name follows it. Nodes store it, so it never changes.
     fn provider_prefix(&self) -> String {
         format!("rempart://{}/{}/", self.workspace.tenant, self.workspace.name)
@@ -57,8 +62,8 @@ impl Round<'_> {
                 "The node matches no instance. Join it again with the name of its instance, or with --provider-id={}INSTANCE.",
                 self.provider_prefix()
             );
-            return match name {
-                Some(name) => self.remove_if_gone(node, name).await,
+            return match name.map(str::to_owned) {
+                Some(name) => self.remove_if_gone(node, &name).await,
                 None => Ok(()),
             };
         };
@@ -72,12 +77,12 @@ impl Round<'_> {
         self.update_labels_and_taints(node, instance).await
     }
 
-    async fn remove_if_gone(&self, node: &Value, instance: &str) -> anyhow::Result<()> {
+    async fn remove_if_gone(&self, node: &mut Value, instance: &str) -> anyhow::Result<()> {
         // The list is older than the node, and was read in pages, so absence from it proves nothing.
-        if !is_ready(node)
+        let is_gone = !is_ready(node)
             && rempart_api::check_name(instance).is_ok()
-            && self.workspace.find(Kind::Instance, instance).await?.is_none()
-        {
+            && self.workspace.find(Kind::Instance, instance).await?.is_none();
+        if is_gone && self.release_volumes(node).await? {
             self.cluster.delete(node).await?;
             tracing::info!(
                 node = text(node, "/metadata/name"),
@@ -86,6 +91,22 @@ impl Round<'_> {
             );
         }
         Ok(())
+    }
+
+    /// Makes Kubernetes detach the volumes of a node whose instance is gone, and returns whether the node may be deleted. After that
+    /// deletion, Kubernetes would wait six minutes for the kubelet to unmount them.
+    async fn release_volumes(&self, node: &mut Value) -> anyhow::Result<bool> {
+        if items(node, "/status/volumesAttached").is_empty() {
+            return Ok(true);
+        }
+        let taints = items(node, "/spec/taints");
+        if let Some(taint) = taints.iter().find(|taint| taint["key"] == OUT_OF_SERVICE) {
+            let since = Timestamp::deserialize(&taint["timeAdded"]).unwrap_or_default();
+            return Ok(now().unix_ms() - since.unix_ms() > DETACH_TIMEOUT_MS);
+        }
+        let added = json!({ "key": OUT_OF_SERVICE, "value": "nodeshutdown", "effect": "NoExecute", "timeAdded": now() });
+        let patch = json!({ "spec": { "taints": ([taints, &[added]].concat()) } });
+        self.cluster.patch(node, "", patch).await.map(|_| false)
     }
 
     /// Returns a node's addresses. Kubernetes uses the first of each type, so those of `--node-ip` come first, and then IPv4.

@@ -18,7 +18,7 @@ use self::errors::{IntoStatus as _, condition};
 use super::wire::controller_server::Controller;
 use super::wire::{self, Capabilities, Empty, IdRequest};
 use super::{Reply, capabilities, logged};
-use crate::workspace::Workspace;
+use crate::workspace::{Workspace, noun};
 
 /// The longest wait within one call. It is shorter than the sidecars' timeout in the chart, so that users see the cause of a delay.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(45);
@@ -48,7 +48,7 @@ where
 
 impl<T> Progress<T> {
     /// Returns the progress of unfinished work on `resource`, or an error if that has failed.
-    fn of(resource: &ResourceView) -> Result<Progress<T>, Status> {
+    fn waiting_for(resource: &ResourceView) -> Result<Progress<T>, Status> {
         let condition = condition(resource);
         if condition.state == Phase::Error {
             Err(Status::aborted(condition.text))
@@ -73,7 +73,9 @@ impl ControllerService {
 
     async fn existing(&self, kind: Kind, name: &str) -> Result<ResourceView, Status> {
         let found = self.find(kind, name).await?;
-        found.ok_or_else(|| Status::not_found(format!("The workspace has no {} {name:?}.", kind.info().name)))
+        found.ok_or_else(|| {
+            Status::not_found(format!("The workspace has no {} {name:?}.", noun(kind.info().name)))
+        })
     }
 
     /// Writes a changed resource. The caller reads it again, also after a concurrent change or a transient conflict.
@@ -95,7 +97,7 @@ impl ControllerService {
         if !self.workspace.owns(resource) {
             return Err(Status::failed_precondition(format!(
                 "The {} {name} is kept, because the cluster {} did not create it. Delete it in Rempart, or set the policy Retain.",
-                kind.info().name,
+                noun(kind.info().name),
                 self.workspace.cluster
             )));
         }

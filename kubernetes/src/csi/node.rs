@@ -17,8 +17,8 @@ use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
 use self::device::Device;
-use super::attachment::Disk;
-use super::request::{Access, required};
+use super::attachment::{Disk, Origin};
+use super::request::{Access, MountOptions, required};
 use super::wire::node_server::Node;
 use super::wire::volume_stats::{Unit, Usage};
 use super::wire::{self, Capabilities, Empty, PathRequest, Topology};
@@ -134,27 +134,46 @@ fn stage(request: &wire::StageRequest) -> Result<Empty, Status> {
     let Access::Mount(options) = access else {
         return file_system::remove_marker(&device.path()).map(|()| Empty {});
     };
-    if !mounts::is_mounted(&device, path)? {
-        let found = file_system::prepare(&device.path(), disk.origin, &options)?;
-        mounts::mount(&device, found, &options, path)?;
+    mount_for_node(&device, disk.origin, &options, path).map(|()| Empty {})
+}
+
+/// Mounts a volume at its staging path, in place of a stale mount.
+fn mount_for_node(
+    device: &Device,
+    origin: Origin,
+    options: &MountOptions,
+    path: &Path,
+) -> Result<(), Status> {
+    if mounts::is_stale(path) {
+        mounts::unmount(path)?;
+    }
+    if !mounts::is_mounted(device, path)? {
+        let found = file_system::prepare(&device.path(), origin, options)?;
+        mounts::mount(device, found, options, path)?;
     }
     // The volume may be larger than its snapshot, or may have grown while it was detached. A failed resize is not fatal: the
     // file system is usable, and the kubelet never unstages a volume whose staging failed.
     if !options.is_read_only
-        && let Err(status) = file_system::grow(&device, path)
+        && let Err(status) = file_system::grow(device, path)
     {
-        tracing::warn!(id = request.volume_id, "the file system was not grown: {}", status.message());
+        tracing::warn!(path = %path.display(), "the file system was not grown: {}", status.message());
     }
-    Ok(Empty {})
+    Ok(())
 }
 
 fn publish(request: &wire::PublishRequest) -> Result<Empty, Status> {
     let target = Path::new(required(&request.target_path, "target path")?);
     let access = Access::parse(request.access.as_ref())?;
     let staging = Path::new(required(&request.staging_path, "staging path")?);
-    let device = Device::with_serial(&Disk::from_context(&request.context)?.serial)?;
+    let disk = Disk::from_context(&request.context)?;
+    let device = Device::with_serial(&disk.serial)?;
     let source = match access {
         Access::Block => device.path(),
+        // The attacher restores an attachment that a user has removed, but the kubelet does not stage the volume again.
+        Access::Mount(options) if mounts::is_stale(staging) => {
+            mount_for_node(&device, disk.origin, &options, staging)?;
+            staging.to_owned()
+        }
         Access::Mount(_) if mounts::is_mounted(&device, staging)? => staging.to_owned(),
         // The pod would otherwise write to the node's own disk.
         Access::Mount(_) => {

@@ -192,7 +192,7 @@ async fn check_removal(fixture: &mut Fixture, cluster: &Kubernetes) {
     let granted = fixture.alice.get(&assignment).await.expect("it exists").spec;
     fixture.alice.delete(&assignment).await.expect("revoked");
     fixture.remove("web-2").await;
-    wait_for_failure("Forbidden").await;
+    wait_for_failure("roles of the service account").await;
 
     fixture.put(&assignment, granted).await;
     until("the node to be removed", TIMEOUT, || nodes() == all.replace("renamed ", "")).await;

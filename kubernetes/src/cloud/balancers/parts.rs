@@ -2,6 +2,7 @@
 //! be what keeps the service private.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use anyhow::{Context as _, bail, ensure};
 use ipnet::IpNet;
@@ -13,7 +14,8 @@ use serde_json::{Value, json};
 
 use crate::cluster::{items, text};
 
-const ANNOTATION_PREFIX: &str = "load-balancer.rempart/";
+/// The end of the prefix of our annotations. It also matches a misspelt prefix.
+const ANNOTATION_DOMAIN: &str = "rempart/";
 /// The annotation that gives a service only private addresses.
 const INTERNAL: &str = "load-balancer.rempart/internal";
 /// The annotation with the names of existing public IPs, which are kept when the service is deleted.
@@ -23,12 +25,14 @@ const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ran
 
 /// The port of every kubelet. A UDP port cannot be checked itself.
 const KUBELET_PORT: u32 = 10_250;
+/// The most frontends that a balancer can have.
+const MAX_PORTS: usize = 50;
 /// The most peers that one rule of a security group can have.
 const PEERS_PER_RULE: usize = 32;
 
 /// A resource that a load balancer needs.
 #[derive(Debug)]
-pub(super) struct Part {
+pub(super) struct BalancerPart {
     pub(super) kind: Kind,
     pub(super) name: String,
     pub(super) spec: Value,
@@ -38,30 +42,33 @@ pub(super) struct Part {
 pub(super) fn of_service(
     service: &Value,
     subnet: &Value,
+    families: &[&str],
     members: &BTreeSet<&str>,
-) -> anyhow::Result<Vec<Part>> {
+) -> anyhow::Result<Vec<BalancerPart>> {
     let name = resource_name(service);
     let mut parts = Vec::new();
     let public_ips = match exposure(service)? {
         Exposure::Internal => Vec::new(),
         Exposure::Existing(names) => names,
         Exposure::Allocated => {
-            for family in items(service, "/spec/ipFamilies").iter().filter_map(Value::as_str) {
+            for family in families {
                 let name = format!("{name}-{}", family.to_lowercase());
-                parts.push(Part { kind: Kind::PublicIp, name, spec: json!({ "version": family }) });
+                parts.push(BalancerPart { kind: Kind::PublicIp, name, spec: json!({ "version": family }) });
             }
             parts.iter().map(|part| part.name.clone()).collect()
         }
     };
     let public_ips: Vec<String> = public_ips.iter().map(|name| format!("public-ips/{name}")).collect();
-    parts.push(Part {
+    parts.push(BalancerPart {
         kind: Kind::Nic,
         name: name.clone(),
         spec: json!({ "subnetRef": subnet, "publicIpRefs": public_ips }),
     });
 
+    let ports = items(service, "/spec/ports");
+    ensure!(ports.len() <= MAX_PORTS, "A load balancer has at most {MAX_PORTS} ports. Split the service.");
     let members: Vec<String> = members.iter().map(|name| format!("nics/{name}")).collect();
-    let frontends = items(service, "/spec/ports").iter().map(|port| frontend(service, port, &members));
+    let frontends = ports.iter().map(|port| frontend(service, port, &members));
     let mut balancer = json!({ "nicRef": format!("nics/{name}"), "frontends": frontends.collect::<anyhow::Result<Vec<_>>>()? });
     let ranges = source_ranges(service)?;
     if !ranges.is_empty() {
@@ -69,11 +76,35 @@ pub(super) fn of_service(
             .chunks(PEERS_PER_RULE)
             .map(|peers| json!({ "direction": "ingress", "sourceRef": peers }))
             .collect();
-        parts.push(Part { kind: Kind::SecurityGroup, name: name.clone(), spec: json!({ "rules": rules }) });
+        parts.push(BalancerPart {
+            kind: Kind::SecurityGroup,
+            name: name.clone(),
+            spec: json!({ "rules": rules }),
+        });
         balancer["securityGroupRef"] = format!("security-groups/{name}").into();
     }
-    parts.push(Part { kind: Kind::LoadBalancer, name, spec: balancer });
+    parts.push(BalancerPart { kind: Kind::LoadBalancer, name, spec: balancer });
     Ok(parts)
+}
+
+/// Returns the IP family of an address, as Kubernetes and Rempart spell it.
+pub(super) fn family_of(address: &str) -> &'static str {
+    if address.contains(':') { "IPv6" } else { "IPv4" }
+}
+
+/// Returns the IP families of a service's balancer, in a subnet that has given a NIC these `addresses`.
+pub(super) fn families<'a>(service: &'a Value, addresses: &[&str]) -> anyhow::Result<Vec<&'a str>> {
+    let wanted = items(service, "/spec/ipFamilies").iter().filter_map(Value::as_str);
+    let (available, missing): (Vec<&str>, _) =
+        wanted.partition(|family| addresses.iter().any(|address| family_of(address) == *family));
+    match missing[..] {
+        [family, ..] if available.is_empty() || service["spec"]["ipFamilyPolicy"] != "PreferDualStack" => {
+            bail!(
+                "The nodes' subnet has no {family} addresses. Change the service's ipFamilies, or set its ipFamilyPolicy to PreferDualStack."
+            )
+        }
+        _ => Ok(available),
+    }
 }
 
 /// Returns the name of a service's parts. It ends with the beginning of the uid, so a recreated service gets new ones.
@@ -107,7 +138,7 @@ enum Exposure {
 fn exposure(service: &Value) -> anyhow::Result<Exposure> {
     let mut keys = service["metadata"]["annotations"].as_object().into_iter().flat_map(serde_json::Map::keys);
     if let Some(key) =
-        keys.find(|key| key.starts_with(ANNOTATION_PREFIX) && ![INTERNAL, PUBLIC_IPS].contains(&key.as_str()))
+        keys.find(|key| key.contains(ANNOTATION_DOMAIN) && ![INTERNAL, PUBLIC_IPS].contains(&key.as_str()))
     {
         bail!("The annotation {key} is unknown. Use {INTERNAL} or {PUBLIC_IPS}.");
     }
@@ -121,8 +152,11 @@ fn exposure(service: &Value) -> anyhow::Result<Exposure> {
         .ok()
         .with_context(|| format!("The annotation {INTERNAL} must be \"true\" or \"false\"."))?;
     let names: Vec<String> = pinned_addresses(service).into_iter().map(str::to_owned).collect();
-    if let Some(name) = names.iter().find(|name| check_name(name).is_err()) {
-        bail!("The annotation {PUBLIC_IPS} must list names of public IPs; got {name:?}.");
+    if let Some(name) = names.iter().find(|name| check_name(name).is_err() || name.parse::<IpAddr>().is_ok())
+    {
+        bail!(
+            "The annotation {PUBLIC_IPS} must list names of public IPs, not {name:?}. See `rempart list public-ips`."
+        );
     }
     Ok(match (is_internal, names.is_empty()) {
         (true, true) => Exposure::Internal,
@@ -184,14 +218,15 @@ pub(super) fn is_same_spec(kind: Kind, existing: &Value, wanted: &Value) -> bool
 mod tests {
     use super::*;
 
-    fn parts(annotations: Value, spec: Value) -> anyhow::Result<Vec<Part>> {
+    fn parts(annotations: Value, spec: Value) -> anyhow::Result<Vec<BalancerPart>> {
         let metadata = json!({ "namespace": "n".repeat(63), "name": "web", "uid": "0123abcd-ef", "annotations": annotations });
         let mut service = json!({ "metadata": metadata, "spec": { "ipFamilies": ["IPv4"], "ports": [{ "port": 53, "protocol": "UDP", "nodePort": 30053 }] } });
         service["spec"]
             .as_object_mut()
             .expect("an object")
             .extend(spec.as_object().cloned().unwrap_or_default());
-        of_service(&service, &json!("networks/default/subnets/s"), &["worker-1"].into())
+        let families = families(&service, &["10.0.0.2", "fd10::2"])?;
+        of_service(&service, &json!("networks/default/subnets/s"), &families, &["worker-1"].into())
     }
 
     #[test]
@@ -211,9 +246,23 @@ mod tests {
     }
 
     #[test]
+    fn only_a_preferred_family_may_be_missing_from_the_subnet() {
+        let in_ipv4_subnet = |policy: &str, wanted: &[&str]| {
+            let service = json!({ "spec": { "ipFamilyPolicy": policy, "ipFamilies": wanted } });
+            families(&service, &["10.0.0.2"]).map(|families| families.concat()).ok()
+        };
+        assert_eq!(in_ipv4_subnet("PreferDualStack", &["IPv6", "IPv4"]).as_deref(), Some("IPv4"));
+        assert_eq!(in_ipv4_subnet("RequireDualStack", &["IPv4", "IPv6"]), None);
+        assert_eq!(in_ipv4_subnet("PreferDualStack", &["IPv6"]), None);
+    }
+
+    #[test]
     fn settings_that_cannot_be_honoured_are_refused() {
         for (annotations, spec, cause) in [
             (json!({ "load-balancer.rempart/intrenal": "true" }), json!({}), "unknown"),
+            (json!({ "loadbalancer.rempart/internal": "true" }), json!({}), "unknown"),
+            (json!({ PUBLIC_IPS: "203.0.113.7" }), json!({}), "names of public IPs"),
+            (json!({}), json!({ "ports": vec![json!({}); 51] }), "at most 50"),
             (json!({ INTERNAL: "yes" }), json!({}), "\"true\" or \"false\""),
             (json!({ INTERNAL: "True", PUBLIC_IPS: "www" }), json!({}), "no public IP"),
             (json!({ PUBLIC_IPS: "../www" }), json!({}), "names of public IPs"),

@@ -6,10 +6,10 @@ use rempart_api::workflow::{Batch, BatchWrite, Mode};
 use rempart_api::{ErrorCode, Kind, ProblemType, ResourceView, StringMap};
 use serde_json::Value;
 
-use super::parts::{Part, is_same_spec};
-use super::{CLUSTER_UID, Resource, Round, SERVICE, SERVICE_UID};
+use super::parts::{BalancerPart, is_same_spec};
+use super::{CLUSTER_UID, ReconcileRound, Resource, SERVICE, SERVICE_UID};
 use crate::cluster::text;
-use crate::workspace::unmarked;
+use crate::workspace::{explain, noun, unmarked};
 
 /// Returns whether a batch was applied. It is no error that a part has changed since it was read, for example by another replica.
 fn outcome(result: Result<(), ClientError>) -> anyhow::Result<bool> {
@@ -19,8 +19,7 @@ fn outcome(result: Result<(), ClientError>) -> anyhow::Result<bool> {
             tracing::info!("a change is postponed: {}", problem.detail);
             Ok(false)
         }
-        Err(ClientError::Problem(problem)) => bail!("Rempart: {}", problem.detail),
-        Err(error) => Err(error.into()),
+        Err(error) => bail!(explain(&error)),
     }
 }
 
@@ -33,12 +32,12 @@ fn outcome_of_deletion(result: Result<(), ClientError>) -> anyhow::Result<bool> 
     }
 }
 
-impl Round<'_> {
+impl ReconcileRound<'_> {
     /// Returns the write that creates or corrects a part; `None` if it is as wanted.
     pub(super) fn write(
         &self,
         service: &Value,
-        part: &Part,
+        part: &BalancerPart,
         existing: Option<&ResourceView>,
     ) -> anyhow::Result<Option<BatchWrite>> {
         if let Some(existing) = existing {
@@ -50,7 +49,7 @@ impl Round<'_> {
         {
             bail!(
                 "The {} {} exists without the label and annotations of this cluster. Restore those, or delete it.",
-                part.kind.info().name,
+                noun(part.kind.info().name),
                 part.name
             );
         }

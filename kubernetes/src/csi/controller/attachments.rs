@@ -58,7 +58,7 @@ impl ControllerService {
         }
         let of_instance = condition(&instance);
         if of_instance.state != Phase::Active && of_instance.reason != WAITS_FOR_GUEST {
-            return Progress::of(&instance);
+            return Progress::waiting_for(&instance);
         }
         let serial = volume.status.serial.clone();
         let serial = serial.ok_or_else(|| {
@@ -90,6 +90,6 @@ impl ControllerService {
             let others = entries.iter().filter(|entry| !is_this(entry)).cloned();
             return self.change(Kind::Instance, &with_data_volumes(&instance, others)).await;
         }
-        Progress::of(&instance)
+        Progress::waiting_for(&instance)
     }
 }

@@ -7,6 +7,8 @@ use rempart_api::client::ClientError;
 use rempart_api::{ErrorCode, Phase, ProblemType, ResourceView};
 use tonic::{Code, Status};
 
+use crate::workspace::{explain, noun};
+
 /// Converts the error of a call to Rempart.
 pub(super) trait IntoStatus<T> {
     fn into_status(self) -> Result<T, Status>;
@@ -14,11 +16,9 @@ pub(super) trait IntoStatus<T> {
 
 impl<T> IntoStatus<T> for Result<T, ClientError> {
     fn into_status(self) -> Result<T, Status> {
-        self.map_err(|error| match error.problem() {
-            Some(problem) => {
-                Status::new(code_of(&error, problem.class), format!("Rempart: {}", problem.detail))
-            }
-            None => Status::unavailable(format!("Rempart: {:#}", anyhow::Error::new(error))),
+        self.map_err(|error| {
+            let code = error.problem().map_or(Code::Unavailable, |problem| code_of(&error, problem.class));
+            Status::new(code, explain(&error))
         })
     }
 }
@@ -58,7 +58,7 @@ pub(super) struct Condition {
 pub(super) fn condition(resource: &ResourceView) -> Condition {
     let status: rempart_api::Status = resource.status_as().unwrap_or_default();
     let newest = status.conditions.first();
-    let (kind, name) = (&resource.metadata.kind, &resource.metadata.name);
+    let (kind, name) = (noun(&resource.metadata.kind), &resource.metadata.name);
     let message = newest.and_then(|condition| condition.message()).unwrap_or_default();
     Condition {
         state: status.state,

@@ -77,7 +77,7 @@ impl ControllerService {
                 &snapshot.view,
                 entry(&snapshot.view.annotations, SNAPSHOT_OF) == Some(volume_id),
             )?;
-            let Some(taken_at) = snapshot.taken_at else { return Progress::of(&snapshot.view) };
+            let Some(taken_at) = snapshot.taken_at else { return Progress::waiting_for(&snapshot.view) };
             let snapshot = wire::Snapshot {
                 size_bytes: i64::from(snapshot.size_gb) * GIB,
                 id: name.clone(),

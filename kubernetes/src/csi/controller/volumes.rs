@@ -249,7 +249,7 @@ impl ControllerService {
                 grown.spec["sizeGB"] = wanted_gb.into();
                 return self.change(Kind::BlockStorage, &grown).await;
             }
-            Progress::of(&volume.view)
+            Progress::waiting_for(&volume.view)
         })
         .await
     }

@@ -63,13 +63,22 @@ pub(super) fn existing(path: &Path) -> Result<Device, Status> {
         .ok_or_else(|| Status::not_found(format!("No volume is mounted at {}.", path.display())))
 }
 
+/// Returns whether `path` is a stale mount, whose disk was detached while it was in use.
+pub(super) fn is_stale(path: &Path) -> bool {
+    match mount_point(path) {
+        Ok(mount) => mount.is_some_and(|mount| device_of(&mount).is_none()),
+        // XFS shuts down when it loses its disk.
+        Err(error) => error == Errno::IO,
+    }
+}
+
 /// Returns whether `device` is mounted at `path`. Fails if anything else is.
 pub(super) fn is_mounted(device: &Device, path: &Path) -> Result<bool, Status> {
     match mount_point(path).map_err(|error| failed("inspect", path, error))? {
         None => Ok(false),
         Some(mount) if device_of(&mount).as_ref() == Some(device) => Ok(true),
         Some(_) => Err(Status::already_exists(format!(
-            "Another device is mounted at {}. If the volume was detached while in use, delete the pods that use it.",
+            "Another device is mounted at {}. Drain the node, so that it is unmounted.",
             path.display()
         ))),
     }
@@ -117,7 +126,7 @@ pub(super) fn bind(device: &Device, source: &Path, target: &Path, is_read_only: 
 
 /// Removes all mounts at `path`.
 pub(super) fn unmount(path: &Path) -> Result<(), Status> {
-    // `statx` fails on a stale mount, whose disk has been detached. Such a mount must be removed too.
+    // `statx` may fail on a stale mount, which must be removed too.
     while !matches!(mount_point(path), Ok(None)) {
         run("umount", &["--no-canonicalize", "--"], &[path], &[0])?;
     }

@@ -29,7 +29,8 @@ async fn calls_are_repeatable_and_delete_only_their_own_resources() {
     );
     assert_refused(driver.create(&claim("a", "b", None)).await, Code::AlreadyExists, "another");
     assert_refused(driver.create(&claim("n1", "a", None)).await, Code::AlreadyExists, "did not create");
-    for (key, value, cause) in [("skuu", "le500", "unknown parameter"), ("sku", "gold", "gold")] {
+    for (key, value, cause) in [("skuu", "le500", "unknown parameter"), ("sku", "gold", "list storage-skus")]
+    {
         let request = wire::CreateVolumeRequest {
             parameters: [(key.to_owned(), value.to_owned())].into(),
             ..claim("d", "a", None)

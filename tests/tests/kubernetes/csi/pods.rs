@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use super::{Node, create_account, install_step, start_nodes};
 use crate::kubernetes::cloud;
 use crate::kubernetes::cluster::{JOIN_TOKEN, Kubernetes, TIMEOUT, cached_archive};
-use crate::kubernetes::tenant::{build_drivers_image, owner_shell, start_cluster};
+use crate::kubernetes::tenant::{build_drivers_image, start_cluster};
+use crate::migration::scenario::rempart;
 use crate::traffic::fixture::Fixture;
 
 /// The volumes of the pod, by claim: a file of each file system, and the raw device.
@@ -164,6 +165,18 @@ async fn restore(cluster: &Kubernetes) {
     cluster.run("kubectl delete pod reader");
 }
 
+/// Detaches the file systems of the pod `first` in Rempart. The attacher restores them, and a new pod must not get the stale mounts.
+async fn detach_by_hand(fixture: &Fixture, cluster: &Kubernetes) {
+    let files = "/ext4/file /xfs/file";
+    let expected = checksums(cluster, "first", files).await;
+    for name in cluster.run("kubectl get pvc ext4 xfs -o jsonpath='{.items[*].spec.volumeName}'").split(' ') {
+        rempart(fixture, &format!("volume detach worker-1 {name} --timeout 120"));
+    }
+    create_pod(cluster, "twin", "worker-1", &["ext4", "xfs"]);
+    assert_eq!(checksums(cluster, "twin", files).await, expected);
+    cluster.run("kubectl delete pod twin");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes minutes: make soak PART=kubernetes-volumes"]
 async fn volumes_follow_their_pods() {
@@ -214,6 +227,7 @@ async fn volumes_follow_their_pods() {
     restore(&cluster).await;
 
     let written = checksums(&cluster, "first", FILES).await;
+    detach_by_hand(&fixture, &cluster).await;
     cluster.run("kubectl delete pod first");
     create_pod(&cluster, "second", "worker-2", &claims);
     assert_eq!(
@@ -235,8 +249,7 @@ async fn volumes_follow_their_pods() {
         )
         .await;
     assert_eq!(cluster.get("pod third")["status"]["phase"], "Pending");
-    run(&mut owner_shell(&fixture.cluster.layout, fixture.dir.path(), "rempart stop worker-2"))
-        .expect("stopped");
+    rempart(&fixture, "stop worker-2");
     assert_eq!(checksums(&cluster, "third", FILES).await, written, "all synced writes have survived");
     check_served(&cluster, "third").await;
     fixture.alice.delete(&instance("worker-2")).await.expect("accepted");
@@ -244,8 +257,13 @@ async fn volumes_follow_their_pods() {
     cluster.run("kubectl delete service web --timeout 2m");
     assert_eq!(cloud::created(&fixture).await, []);
 
+    // The last worker is deleted with its volumes mounted. By itself, Kubernetes would detach them only after six minutes.
+    fixture.alice.delete(&instance("worker-1")).await.expect("accepted");
+    cluster.until_succeeds("kubectl wait --for delete node/worker-1").await;
+    cluster.run("timeout 120 sh -c 'while kubectl get volumeattachments -o name | grep .; do sleep 1; done'");
+
     // The claim with a snapshot goes first, and its volume goes last.
-    cluster.run("kubectl delete pod third; kubectl delete pvc --all");
+    cluster.run("kubectl delete pvc --all --timeout 3m");
     cluster.until_succeeds("test $(kubectl get pv -o name | wc -l) = 1").await;
     cluster.run("kubectl delete volumesnapshot saved");
     until_some("only the boot volumes to remain", TIMEOUT, || async {
@@ -257,10 +275,4 @@ async fn volumes_follow_their_pods() {
         if volumes.is_empty() { Ok(()) } else { Err(format!("{volumes:?}")) }
     })
     .await;
-    assert_eq!(
-        fixture.alice.get(&instance("worker-1")).await.expect("it exists").spec["dataVolumes"]
-            .as_array()
-            .map_or(0, Vec::len),
-        0
-    );
 }
