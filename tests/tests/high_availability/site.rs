@@ -57,19 +57,17 @@ pub(super) fn plug_in(
     forwarder
 }
 
-impl Site {
-    /// Starts `hosts` hosts, `replicas` controllers, and a guest with volumes of these SKUs.
-    pub(crate) async fn open(hosts: usize, replicas: usize, boot_sku: &str, data_sku: Option<&str>) -> Site {
-        Site::open_with(hosts, replicas, async |fixture| Scenario::open(fixture, boot_sku, data_sku).await)
-            .await
-    }
+/// A Ceph cluster, and the paths from each host to it and to the controllers. Drop it after the fixture.
+pub(crate) struct CephNetwork {
+    forwarders: Vec<Forwarder>,
+    ceph: Ceph,
+    storage: StorageNetwork,
+    _dir: tempfile::TempDir,
+}
 
-    /// Starts the hosts and controllers, and the guest that `start` creates.
-    pub(super) async fn open_with(
-        hosts: usize,
-        replicas: usize,
-        start: impl AsyncFnOnce(Fixture) -> Scenario,
-    ) -> Site {
+impl CephNetwork {
+    /// Starts Ceph, and a fixture with `hosts` hosts that share it and `replicas` controllers.
+    pub(crate) async fn with_hosts(hosts: usize, replicas: usize) -> (CephNetwork, Fixture) {
         let dir = tempfile::tempdir().expect("a directory");
         let storage = StorageNetwork::create(dir.path()).expect("a network");
         let ceph = storage.start_ceph(&dir.path().join("ceph")).expect("a cluster");
@@ -87,9 +85,28 @@ impl Site {
             wait_for_pool(&fixture, position).await;
         }
         create_sku(&fixture.operator, CEPH_SKU, &[("pool", "ceph")]).await;
+        (CephNetwork { forwarders: forwarders.into_inner(), ceph, storage, _dir: dir }, fixture)
+    }
+}
+
+impl Site {
+    /// Starts `hosts` hosts, `replicas` controllers, and a guest with volumes of these SKUs.
+    pub(crate) async fn open(hosts: usize, replicas: usize, boot_sku: &str, data_sku: Option<&str>) -> Site {
+        Site::open_with(hosts, replicas, async |fixture| Scenario::open(fixture, boot_sku, data_sku).await)
+            .await
+    }
+
+    /// Starts the hosts and controllers, and the guest that `start` creates.
+    pub(super) async fn open_with(
+        hosts: usize,
+        replicas: usize,
+        start: impl AsyncFnOnce(Fixture) -> Scenario,
+    ) -> Site {
+        let (CephNetwork { forwarders, ceph, storage, _dir }, fixture) =
+            CephNetwork::with_hosts(hosts, replicas).await;
         let scenario = start(fixture).await;
         scenario.fixture.log_progress("the guest runs");
-        Site { scenario, forwarders: forwarders.into_inner(), failed: Vec::new(), ceph, storage, _dir: dir }
+        Site { scenario, forwarders, failed: Vec::new(), ceph, storage, _dir }
     }
 
     /// Restarts the controllers one by one with a setting.

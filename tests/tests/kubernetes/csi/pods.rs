@@ -1,10 +1,11 @@
 //! Runs the chart `helm/csi` with the upstream sidecars and the cloud controller. The workers are Rempart guests on two hosts, and the
 //! control plane is a node in namespaces on their external network.
 
-use rempart_tests::{Ceph, built_image, instance, require_program, run, until_some, volume};
+use rempart_tests::{built_image, instance, require_program, run, until_some, volume};
 use serde_json::{Value, json};
 
 use super::{Node, create_account, install_step, start_nodes};
+use crate::high_availability::site::CephNetwork;
 use crate::kubernetes::cloud;
 use crate::kubernetes::cluster::{JOIN_TOKEN, Kubernetes, TIMEOUT, cached_archive};
 use crate::kubernetes::tenant::{build_drivers_image, start_cluster};
@@ -186,12 +187,7 @@ async fn volumes_follow_their_pods() {
     build_drivers_image();
     built_image("csi-sidecars").expect("the sidecars' images");
     let image = built_image("kubernetes-guest").expect("the workers' image");
-    let ceph_dir = tempfile::tempdir().expect("a directory");
-    let ceph = Ceph::start(&ceph_dir.path().join("ceph")).expect("a Ceph cluster");
-    let fixture = Fixture::open_with(1, |agent, _| {
-        drop(ceph.connect(&agent.data_dir, &agent.host).expect("connected"))
-    })
-    .await;
+    let (_ceph, fixture) = CephNetwork::with_hosts(2, 1).await;
     // Such a volume reads as random bytes until it is formatted.
     rempart_tests::create_sku(&fixture.operator, "encrypted", &[("encryption", "luks"), ("pool", "ceph")])
         .await;
