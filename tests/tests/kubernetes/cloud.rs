@@ -115,6 +115,9 @@ async fn check_balancers(fixture: &Fixture, cluster: &Kubernetes) {
     assert_eq!(address_of(cluster, "fixed").await, own);
     assert!(address_of(cluster, "inner").await.starts_with("10.0.1."));
     wait_for_warning(cluster, "service wrong", "missing does not exist").await;
+    // A change that does not help is refused anew.
+    cluster.run("kubectl label service wrong edited=true");
+    cluster.until_succeeds("test $(kubectl describe service wrong | grep -c 'does not exist') = 2").await;
     let settled = created(fixture).await;
     assert_eq!(settled.len(), 4 + 2 + 2, "nothing is left of the refused service: {settled:?}");
     wait_for_round(cluster).await;
@@ -167,7 +170,7 @@ async fn check_balancers(fixture: &Fixture, cluster: &Kubernetes) {
     );
     wait_for_resources(fixture, 0).await;
     let warned = cluster.run("kubectl get events --field-selector reason=SyncLoadBalancerFailed -o jsonpath='{..involvedObject.name}'");
-    assert_eq!(warned, "wrong", "the replicas do not report each other's work as failures");
+    assert_eq!(warned, "wrong wrong", "the replicas do not report each other's work as failures");
 }
 
 /// None of the nodes is ready, so only Rempart's answers keep them.
