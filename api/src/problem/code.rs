@@ -56,7 +56,7 @@ codes! {
     NotReleased = "not-released",
     /// A copy is being made from the resource. This ends without another request.
     BeingCopied = "being-copied",
-    /// The volume has no data yet, because no instance has used it.
+    /// The volume has no data yet, because no instance has used it, or because it is still being copied.
     NotProvisioned = "not-provisioned",
     /// The image or volume is blank, so there is no file to download.
     Blank = "blank",

@@ -80,11 +80,14 @@ impl ControllerService {
 
     /// Writes a changed resource. The caller reads it again, also after a concurrent change or a transient conflict.
     async fn change<T>(&self, kind: Kind, changed: &ResourceView) -> Result<Progress<T>, Status> {
-        match self.workspace.update(kind, changed).await.into_status() {
+        let result = self.workspace.update(kind, changed).await;
+        // A volume cannot leave the host of its snapshot until it has been copied.
+        let awaits_copy = result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::NotProvisioned));
+        match result.into_status() {
             Ok(()) => {
                 Ok(Progress::Waiting(format!("The change of {} has been accepted.", changed.metadata.name)))
             }
-            Err(status) if status.code() == Code::Aborted => {
+            Err(status) if awaits_copy || status.code() == Code::Aborted => {
                 Ok(Progress::Waiting(status.message().to_owned()))
             }
             Err(status) => Err(status),

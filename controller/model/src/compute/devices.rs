@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use rempart_api::compute::PowerState;
 use rempart_api::migration::MigrationCause;
-use rempart_api::{Kind, Urn};
+use rempart_api::{ErrorCode, Kind, Urn};
 use thin_vec::ThinVec;
 use uuid::Uuid;
 
@@ -135,6 +135,19 @@ impl Tx {
             Some(_)
                 if self.state.can_change_host(volume)
                     && SpaceRequest::of(volume.pool(), 0).check_on(&self.state, host).is_ok() => {}
+            // A copy is made beside its snapshot, and can migrate only afterwards.
+            Some(_)
+                if detail.copied_from.is_some()
+                    && !detail.work.is_provisioned()
+                    && self.state.core.version >= ClusterVersion::WITH_UNFINISHED_COPIES =>
+            {
+                let why = message!(
+                    "instance.volume-still-copied",
+                    "{} is still being copied from its snapshot; attach it when that is complete",
+                    volume.urn
+                );
+                return Err(Refusal::conflict(why).with_code(ErrorCode::NotProvisioned, []));
+            }
             Some(_) => {
                 return Err(Refusal::conflict(message!(
                     "instance.volume-on-other-host",

@@ -245,6 +245,8 @@ impl ClusterVersion {
     pub const WITH_OBJECT_STORAGE: ClusterVersion = ClusterVersion(6);
     /// The first version whose audit trail has refused requests and checkpoints, and can be streamed.
     pub const WITH_AUDIT_TREE: ClusterVersion = ClusterVersion(6);
+    /// The first version that tells a tenant to wait for a copy that cannot be attached yet.
+    pub const WITH_UNFINISHED_COPIES: ClusterVersion = ClusterVersion(6);
 
     /// Returns the next version.
     #[must_use]

@@ -58,6 +58,22 @@ fn volume_that_cannot_move_is_not_attached() {
 }
 
 #[test]
+fn copy_on_another_host_is_attached_once_it_is_complete() {
+    let mut world = World::for_migrations();
+    world.volume_on("h2", "data");
+    world.created(&in_workspace(Kind::Snapshot, "s"), json!({"blockStorageRef": "block-storages/data"}));
+    world.settle();
+    let mut put = world.put_command(&volume("copy"), volume_spec(1));
+    put.extensions.insert(rempart_api::snapshot::COPIED_FROM.to_owned(), "s".to_owned());
+    world.apply(Command::Put(put.into())).unwrap();
+    refused(world.attach(&["copy"]), RefusalClass::Conflict, "still being copied");
+    world.settle();
+    world.attach(&["copy"]).unwrap();
+    world.settle();
+    assert_eq!((world.desired_disks(), world.host_of(&volume("copy"))), (2, "h1"));
+}
+
+#[test]
 fn attachment_can_be_withdrawn_during_the_move() {
     let withdrawals: [fn(&mut World); 2] =
         [|world| _ = world.attach(&[]).unwrap(), |world| world.deleted(&vm())];
