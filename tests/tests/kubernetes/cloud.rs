@@ -115,7 +115,7 @@ async fn check_balancers(fixture: &Fixture, cluster: &Kubernetes) {
     assert_eq!(address_of(cluster, "fixed").await, own);
     assert!(address_of(cluster, "inner").await.starts_with("10.0.1."));
     wait_for_warning(cluster, "service wrong", "missing does not exist").await;
-    // A change that does not help is refused anew.
+    // Each new resource version of an invalid service gets its own warning event.
     cluster.run("kubectl label service wrong edited=true");
     cluster.until_succeeds("test $(kubectl describe service wrong | grep -c 'does not exist') = 2").await;
     let settled = created(fixture).await;
