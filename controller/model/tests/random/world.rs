@@ -512,6 +512,10 @@ impl World {
 
     /// Runs the placement loop once: places the first waiting instance that fits on a host.
     pub(crate) fn place_waiting(&mut self) {
+        // The leader's reconciler does not start until a restored cluster accepts changes.
+        if self.log.state.read_only().is_some() {
+            return;
+        }
         let state = self.log.state.clone();
         let found =
             state.waiting().find_map(|waiting| Some((waiting.uid, placement::choose(&state, waiting)?)));
