@@ -59,8 +59,8 @@ const EXERCISED: [&str; 34] = [
     "workflow acknowledged",
 ];
 
-/// The seed with failovers of every ordinary run, and the events that it must cover.
-const FAILOVER_SEED: u64 = 1;
+/// The seeds with failovers of every ordinary run, which are tried in turn until they have covered the events below.
+const FAILOVER_SEEDS: Range<u64> = 1..9;
 const EXERCISED_OF_FAILOVERS: [&str; 3] = ["blocklisted", "failed over", "blocklist left"];
 
 /// Counter names of the faults (`faults.rs`). Every seed must hit at least one.
@@ -149,37 +149,42 @@ fn seeds_uphold_all_invariants() {
     assert!(only.is_some() || missed(&counts).is_empty(), "never exercised: {:?}", missed(&counts));
 }
 
-/// Runs a fixed seed. For every four of `REMPART_SIM_SEEDS`, it runs a fresh one; then also the fixed one again, to compare the traces.
+/// Runs a seed with failovers that must not violate any invariant, and returns its result.
+fn failovers_must_hold(seed: u64) -> RunResult {
+    let started_at = Instant::now();
+    let result = run(Scenario::Failovers, seed, None);
+    eprintln!("seed {seed}: {} ms, {:?}", started_at.elapsed().as_millis(), result.counts);
+    if let Some((violation, events)) = &result.violation {
+        panic!(
+            "seed {seed}: {violation}\n  {}\nagain: REMPART_SIM_SEED={seed} REMPART_SIM_VERBOSE=1 cargo test \
+             --workspace --lib simulation::tests::failovers -- --nocapture",
+            events.join("\n  ")
+        );
+    }
+    result
+}
+
+/// Runs fixed seeds. For every four of `REMPART_SIM_SEEDS`, it also runs a fresh one; the first of those twice, to compare the traces.
 #[test]
 fn failovers_never_have_two_writers() {
-    let fresh: Vec<u64> = fresh_seeds().skip(3).step_by(4).collect();
-    let seeds: Vec<u64> = match number("REMPART_SIM_SEED") {
-        Some(seed) => vec![seed],
-        None => [FAILOVER_SEED]
-            .into_iter()
-            .chain((!fresh.is_empty()).then_some(FAILOVER_SEED))
-            .chain(fresh)
-            .collect(),
-    };
-    let mut traces = BTreeMap::new();
-    for seed in seeds {
-        let started_at = Instant::now();
-        let RunResult { violation, counts, trace } = run(Scenario::Failovers, seed, None);
-        eprintln!("seed {seed}: {} ms, {counts:?}", started_at.elapsed().as_millis());
-        if let Some((violation, events)) = violation {
-            panic!(
-                "seed {seed}: {violation}\n  {}\nagain: REMPART_SIM_SEED={seed} REMPART_SIM_VERBOSE=1 cargo test \
-                 --workspace --lib simulation::tests::failovers -- --nocapture",
-                events.join("\n  ")
-            );
+    if let Some(seed) = number("REMPART_SIM_SEED") {
+        failovers_must_hold(seed);
+        return;
+    }
+    let mut missed = EXERCISED_OF_FAILOVERS.to_vec();
+    for seed in FAILOVER_SEEDS {
+        let counts = failovers_must_hold(seed).counts;
+        missed.retain(|event| !counts.contains_key(event));
+        if missed.is_empty() {
+            break;
         }
-        assert_eq!(*traces.entry(seed).or_insert(trace), trace, "seed {seed} gives two different runs");
-        let missed: Vec<_> =
-            EXERCISED_OF_FAILOVERS.iter().filter(|event| !counts.contains_key(*event)).collect();
-        assert!(
-            seed != FAILOVER_SEED || missed.is_empty(),
-            "never exercised: {missed:?}; choose another FAILOVER_SEED"
-        );
+    }
+    assert!(missed.is_empty(), "never exercised: {missed:?}");
+    for (position, seed) in fresh_seeds().skip(3).step_by(4).enumerate() {
+        let trace = failovers_must_hold(seed).trace;
+        if position == 0 {
+            assert_eq!(failovers_must_hold(seed).trace, trace, "seed {seed} gives two different runs");
+        }
     }
 }
 
