@@ -10,14 +10,15 @@ use serde_json::Value;
 
 use crate::fields::{alternatives, inlined_schema};
 use crate::{
-    Kind, backup, failover, fleet_network, portability, protection, settings, sku, snapshot, storage,
+    Kind, backup, cd, failover, fleet_network, hardware, portability, protection, provider_network, settings,
+    sku, snapshot, storage, tpm, upload,
 };
 
 /// Schema extension of a spec field that is newer than its kind: the first cluster version that has the field.
 pub const SINCE: &str = "x-since";
 
 /// The extensions of each released cluster version. Every other one is newer than all released clients.
-const EXTENSIONS: [(u32, &[&str]); 4] = [
+const EXTENSIONS: [(u32, &[&str]); 5] = [
     (
         3,
         &[
@@ -32,6 +33,19 @@ const EXTENSIONS: [(u32, &[&str]); 4] = [
     (4, &[failover::FAILOVER, protection::DELETION_PROTECTION, sku::DEFAULT]),
     (4, &portability::EXTENSIONS),
     (5, &[fleet_network::SMTP]),
+    (
+        6,
+        &[
+            cd::CD,
+            cd::DRIVER_CD,
+            hardware::PROFILE,
+            hardware::SMBIOS_UUID,
+            hardware::WATCHDOG,
+            provider_network::EXTENSION,
+            tpm::TPM_STATE,
+            upload::UPLOAD,
+        ],
+    ),
 ];
 
 /// An addition in a resource, or in the body of a PUT.

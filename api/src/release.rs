@@ -11,12 +11,13 @@ pub struct Release {
 }
 
 /// Each release with the newest cluster version that it knows. The last one is this program's.
-const RELEASES: [(Release, u32); 5] = [
+const RELEASES: [(Release, u32); 6] = [
     (Release::new(0, 1), 2),
     (Release::new(0, 2), 3),
     (Release::new(0, 3), 4),
     (Release::new(0, 4), 5),
     (Release::new(0, 5), 6),
+    (Release::new(0, 6), 7),
 ];
 
 /// Returns the newest cluster version whose kinds and fields this library knows.

@@ -2,6 +2,6 @@ apiVersion: v2
 name: rempart-cloud-controller
 description: Node addresses and load balancers for a Kubernetes cluster whose nodes are Rempart instances
 type: application
-version: 0.5.0
-appVersion: "0.5.0"
+version: 0.6.0
+appVersion: "0.6.0"
 kubeVersion: ">=1.34.0-0"

@@ -341,9 +341,9 @@ def an_engine_uses_its_gpus_or_fails():
         assert "found 1 of the 2 GPUs" in outcome(2)
         assert outcome(1) == "" and gateway.chat().choices == on_cpu
         assert "--device\0Vulkan0\0" in Path(f"/proc/{gateway.engine_pid()}/cmdline").read_text()
-    os.environ["GATEWAY"] = str(MODELS / "../../released/cbd8cd2c/rempart-model-gateway")
     with ManagedGateway("toy").start() as gateway:
-        assert "choose a newer image" in outcome(1)
+        unknown = gateway.configure(["a"], task={"purpose": "chat", "laterSetting": True})
+        assert "choose a newer image" in unknown["message"]
 
 
 def a_cached_prompt_serves_only_its_own_key():

@@ -1,4 +1,5 @@
-# One resource of every managed type except rempart_backup and rempart_model_endpoint, which need a real disk or guest.
+# One resource of every managed type except rempart_backup, rempart_model_endpoint and rempart_object_storage_account, which need
+# a real disk, guest or gateway.
 # Each release keeps a copy of this file, with the state that its provider wrote.
 
 terraform {
@@ -282,4 +283,50 @@ resource "rempart_internet_nat_gateway_instance" "out" {
   zone          = "a"
   nic_ref       = rempart_nic.services["nat"].id
   public_ip_ref = rempart_public_ip.nat.id
+}
+
+resource "rempart_price_list" "first" {
+  provider      = rempart.operator
+  name          = "first"
+  valid_from    = "2100-01-01"
+  currency      = "EUR"
+  provider_name = "Example Cloud"
+  prices        = [{ item = "instance", variant = "small", monthly = "4.50" }, { item = "volume", monthly = "0.045" }]
+}
+
+resource "rempart_provider_network" "office" {
+  provider  = rempart.operator
+  name      = "office"
+  interface = "eno1"
+  vlan      = 20
+  zone      = "a"
+  cidr      = { ipv4 = "198.51.100.0/24" }
+  grants    = [{ tenant = rempart_tenant.acme.name, addresses = ["198.51.100.7"] }]
+}
+
+resource "rempart_object_gateway" "ceph" {
+  provider                     = rempart.operator
+  name                         = "ceph"
+  endpoint                     = "https://127.0.0.1:1"
+  admin_endpoints              = ["https://127.0.0.1:2"]
+  access_key_id                = "key"
+  secret_access_key_wo         = "not-a-secret"
+  secret_access_key_wo_version = 1
+}
+
+resource "rempart_budget" "all" {
+  tenant          = rempart_tenant.acme.name
+  name            = "all"
+  amount          = 500
+  currency        = "EUR"
+  warn_at_percent = 90
+}
+
+resource "rempart_notification_channel" "chat" {
+  tenant                    = rempart_tenant.acme.name
+  name                      = "chat"
+  url                       = "https://127.0.0.1:3/hook"
+  topics                    = ["certificates"]
+  signing_secret_wo         = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
+  signing_secret_wo_version = 1
 }

@@ -23,7 +23,7 @@ pub use lab::{Lab, instance, lab_host, volume};
 pub use namespace::{
     has_own_mounts, has_own_network, has_own_network_and_mounts, has_own_network_and_mounts_after,
 };
-pub use released::released_programs;
+pub use released::{LAST_RELEASE, released_programs};
 pub use rempart_lab::*;
 pub use rng::{SeededRng, test_seed};
 pub use simulated_fleet::{InventoryTotals, SimulatedFleet, fleet_directory};

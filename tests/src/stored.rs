@@ -8,8 +8,7 @@ use anyhow::bail;
 
 use rempart_lab::{Layout, run};
 
-/// The commit of the newest release.
-const NEWEST_RELEASE: &str = "cbd8cd2c";
+use crate::released::LAST_RELEASE;
 
 /// A controller's directories, an agent's, a backup, and a listing of it all, as `tests/released/make` packed them.
 pub struct ReleaseData {
@@ -46,9 +45,9 @@ impl ReleaseData {
         Ok(names)
     }
 
-    /// Returns whether an archive belongs to the newest release. With `ALL_RELEASE_DATA` set, as in a soak part, every archive counts.
-    pub fn is_tested_in_depth(name: &str) -> bool {
-        name.starts_with(NEWEST_RELEASE) || std::env::var_os("ALL_RELEASE_DATA").is_some()
+    /// Returns whether an archive belongs to the last release. With `ALL_RELEASE_DATA` set, as in a soak part, every archive counts.
+    fn is_tested_in_depth(name: &str) -> bool {
+        name.starts_with(LAST_RELEASE) || std::env::var_os("ALL_RELEASE_DATA").is_some()
     }
 
     /// Unpacks an archive. Requires root, because the Postgres files belong to another user.

@@ -59,8 +59,11 @@ async fn compare(stored: &ReleaseData, layout: &Layout, id: usize, passed_over: 
     let http = reqwest::Client::builder().no_proxy().build().expect("a client");
     let [alice, operator] = ["alice", "operator"].map(|subject| layout.token(subject).expect("a token"));
     let mut differences = Vec::new();
-    // Placements are a view of the instances, with a message about the host's present state.
-    for (path, expected) in listing(stored).into_iter().filter(|(path, _)| !path.ends_with("/placements")) {
+    for (path, expected) in listing(stored) {
+        // Other lists, such as placements and prices, are computed from the resources or from the audit trail.
+        if expected[0]["metadata"].is_null() && !expected[0].is_null() {
+            continue;
+        }
         let owned = ["/acme/", "/globex/"].iter().any(|tenant| path.contains(tenant));
         let url = format!("{}{path}?limit=1000", layout.url(id));
         let request = http.get(url).bearer_auth(if owned { &alice } else { &operator });
@@ -147,6 +150,25 @@ async fn compare_audit(stored: &ReleaseData, layout: &Layout, id: usize, last: O
     .await;
 }
 
+/// Checks that controller `id` has the stored usage records, and that its audit trail matches the stored checkpoints.
+fn compare_records(stored: &ReleaseData, cluster: &Cluster, id: usize) {
+    if stored.path("usage.txt").exists() {
+        let sql = "SELECT log_index, ordinal, tenant_uid, uid, from_ms, to_ms, body FROM usage_record";
+        let actual = database::query(&cluster.layout, id, sql).expect("usage records");
+        for record in read(stored, "usage.txt").lines() {
+            assert!(actual.lines().any(|line| line == record), "{} has lost {record}", stored.name);
+        }
+    }
+    if stored.path("checkpoints.txt").exists() {
+        let mut verify = Command::new(binary("rempart").expect("it is built"));
+        verify.args(["audit", "verify", "--all-tenants"]).arg(stored.path("checkpoints.txt"));
+        verify.env_clear().env("HOME", stored.path("home"));
+        verify.env("REMPART_SERVER", cluster.layout.url(id));
+        verify.env("REMPART_TOKEN", cluster.layout.token("operator").expect("a token"));
+        stdout_of(&mut verify);
+    }
+}
+
 /// Waits until the cluster has stepped up to the newest cluster version.
 async fn upgraded(operator: &Client) {
     until_some("the newest cluster version", WAIT_TIMEOUT, || async {
@@ -163,11 +185,13 @@ async fn resources_and_hosts_of_earlier_releases_are_loaded() {
         let cluster = Cluster::start_layout(layout, &[]).await.expect("a cluster");
         compare(&stored, &cluster.layout, 1, &["/status/reachable"]).await;
         compare_audit(&stored, &cluster.layout, 1, None).await;
+        compare_records(&stored, &cluster, 1);
         upgraded(&cluster.client(1, "operator").expect("a client")).await;
         let ceph = ceph::start(&stored);
         let (_hypervisor, agent) = rebooted_host(&stored, &cluster);
         let _daemon = check_guests_resume(&stored, &cluster, &agent).await;
         if let Some(ceph) = &ceph {
+            ceph::check_s3_account(&stored, &cluster, ceph);
             ceph::check_snapshots_and_deletion(&stored, &cluster, ceph).await;
         }
     }
@@ -201,8 +225,10 @@ fn files(stored: &ReleaseData, directory: &str) -> impl Iterator<Item = fs::DirE
 
 /// Returns the stored host after a reboot: its hypervisor, and its agent, which is not started yet.
 fn rebooted_host(stored: &ReleaseData, cluster: &Cluster) -> (Hypervisor, Agent) {
-    for volume in files(stored, "h1/volumes").filter(|volume| !volume.path().is_symlink()) {
-        move_backing_file(&volume.path(), &stored.path("h1/images")).expect("a qcow2 header");
+    for file in files(stored, "h1/volumes").map(|entry| entry.path()) {
+        if !file.is_symlink() && file.extension().is_some_and(|extension| extension == "qcow2") {
+            move_backing_file(&file, &stored.path("h1/images")).expect("a qcow2 header");
+        }
     }
     let hypervisor = Hypervisor::start(&stored.path("hv")).expect("a hypervisor");
     let mut agent = Agent::new(&stored.path(""), "h1", &cluster.layout, &hypervisor.uri()).expect("an agent");
@@ -261,7 +287,8 @@ async fn snapshots_and_logs_of_earlier_releases_are_replayed() {
         // Force the rows to be rebuilt from the snapshot and the log after it.
         fs::remove_dir_all(layout.data_dir(1).join("postgres")).expect("removed");
         let cluster = Cluster::start_layout(layout, &[]).await.expect("a cluster");
-        compare(&stored, &cluster.layout, 1, &["/status/reachable"]).await;
+        // A snapshot has no audit trail. Only a peer or a backup could provide its earlier entries.
+        compare(&stored, &cluster.layout, 1, &["/status/reachable", "/activity-logs/"]).await;
     }
 }
 
@@ -287,6 +314,7 @@ async fn backups_of_earlier_releases_are_restored() {
         // No host has reported yet.
         compare(&stored, &cluster.layout, 2, &["/status/"]).await;
         compare_audit(&stored, &cluster.layout, 2, last).await;
+        compare_records(&stored, &cluster, 2);
     }
 }
 

@@ -7,7 +7,7 @@ mod clients;
 mod omissions;
 mod rewrites;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -52,56 +52,16 @@ async fn write(clients: Vec<Client>, stop: Arc<AtomicBool>) -> (Vec<String>, usi
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_be371ab_runs_beside_todays_controllers() {
-    let Some(programs) = released_programs("be371ab") else { return };
+async fn last_release_runs_beside_todays_controllers() {
+    let Some(programs) = released_programs() else { return };
     upgrade(Some(programs.join("rempart-controller")), &[]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_7a0139e_runs_beside_todays_controllers() {
-    let Some(programs) = released_programs("7a0139e") else { return };
-    upgrade(Some(programs.join("rempart-controller")), &[]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_be371ab_is_upgraded_under_a_running_guest() {
-    let Some(programs) = released_programs("be371ab") else { return };
-    upgrade_under_a_guest(&programs).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_7a0139e_is_upgraded_under_a_running_guest() {
-    let Some(programs) = released_programs("7a0139e") else { return };
-    upgrade_under_a_guest(&programs).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_d22dd728_runs_beside_todays_controllers() {
-    let Some(programs) = released_programs("d22dd728") else { return };
-    upgrade(Some(programs.join("rempart-controller")), &[]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_d22dd728_is_upgraded_under_a_running_guest() {
-    let Some(programs) = released_programs("d22dd728") else { return };
-    upgrade_under_a_guest(&programs).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_cbd8cd2c_runs_beside_todays_controllers() {
-    let Some(programs) = released_programs("cbd8cd2c") else { return };
-    upgrade(Some(programs.join("rempart-controller")), &[]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_cbd8cd2c_is_upgraded_under_a_running_guest() {
-    let Some(programs) = released_programs("cbd8cd2c") else { return };
-    upgrade_under_a_guest(&programs).await;
 }
 
 /// Upgrades one controller after the other, with one rollback, and the agent in between.
-async fn upgrade_under_a_guest(programs: &Path) {
-    let mut lab = Lab::open_released(3, 1, programs).await;
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn last_release_is_upgraded_under_a_running_guest() {
+    let Some(programs) = released_programs() else { return };
+    let mut lab = Lab::open_released(3, 1, &programs).await;
     let before = lab.domains();
     let web = lab.create("web", json!({})).await;
     lab.wait_until_active(&web).await;
@@ -125,17 +85,7 @@ async fn upgrade_under_a_guest(programs: &Path) {
     lab.operator.join_replica(4, &address).await.expect("accepted");
     lab.cluster.ready(4).await.expect("it serves");
     wait_for_voters(&lab.operator, &[1, 2, 3, 4]).await;
-    // A leader of `be371ab` refuses until the promotion has ended, which is a moment after it shows the new voter.
-    let after_the_promotion = || async {
-        match lab.operator.remove_replica(3).await {
-            Err(error) if error.to_string().contains("another change of the members") => {
-                Err(error.to_string())
-            }
-            answer => Ok(answer),
-        }
-    };
-    until_accepted("the removal", || until_some("the promotion to end", WAIT_TIMEOUT, after_the_promotion))
-        .await;
+    until_accepted("the removal", || lab.operator.remove_replica(3)).await;
     wait_for_voters(&lab.operator, &[1, 2, 4]).await;
     drop(lab.cluster.take(3));
 

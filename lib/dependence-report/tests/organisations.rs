@@ -328,11 +328,12 @@ fn the_first_page_names_the_organisation_the_host_and_three_steps() {
 /// The reports were written by those releases. Never regenerate them.
 #[test]
 fn a_released_report_verifies_with_its_own_rules() {
-    for release in ["released-0.2.0", "released-0.3.0", "released-0.4.0"] {
+    for release in ["released-0.2.0", "released-0.3.0", "released-0.4.0", "released-0.5.0"] {
         let text = std::fs::read_to_string(data(release).join("report.json")).unwrap();
         let mut original = page::read("report.json", &text).unwrap();
         let verdict = verify(&original, vec![data(release)]).unwrap();
-        assert!(verdict.same && verdict.earlier_method, "{verdict:?}");
+        assert!(verdict.same, "{verdict:?}");
+        assert_eq!(verdict.earlier_method, release != "released-0.5.0");
         original.pictures[0].foreign = original.pictures[0].total;
         assert!(!verify(&original, vec![data(release)]).unwrap().same);
     }

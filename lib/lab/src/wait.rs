@@ -76,9 +76,7 @@ where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<(), ClientError>>,
 {
-    // The last two are the wording of be371ab and 7a0139e.
-    const LAG_ERRORS: [&str; 4] =
-        ["must be reachable", "caught up with the log yet", "have to answer", "all of the log yet"];
+    const LAG_ERRORS: [&str; 2] = ["must be reachable", "caught up with the log yet"];
     let mut tries = 0;
     until_some(description, WAIT_TIMEOUT, || {
         let response = request();

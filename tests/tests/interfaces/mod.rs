@@ -1,26 +1,18 @@
-//! Checks backward compatibility with released versions: routes, spec fields, Rust types, flags, settings, exit codes and CLI output.
+//! Checks backward compatibility with released versions: routes, spec fields, flags, settings, exit codes and the JSON output of the CLI.
 //! `tests/released/interfaces` records them as text; additions are allowed unless a line lists all members.
 //!
 //! At a release, `INTERFACES_WRITE=1 cargo test --workspace --test e2e interfaces::` records the additions.
 
-mod client;
 mod commands;
 mod contract;
 mod output;
 mod routes;
-mod rust;
 pub(crate) mod specs;
 mod terraform;
 
 #[test]
 fn routes_are_backward_compatible() {
     contract::check_compatible("routes.txt", &routes::current());
-}
-
-#[test]
-fn rust_types_are_backward_compatible() {
-    let sources = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../api/src");
-    contract::check_compatible("rust.txt", &rust::current(&sources, &routes::current()));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Records the CLI's output on existing data: table columns, JSON fields and exit codes.
+//! Records the CLI's output on existing data: JSON fields and exit codes.
 
 use std::process::{Command, Output};
 
@@ -40,11 +40,11 @@ struct Recorder {
     lines: Lines,
 }
 
-/// Runs the commands on the data of the newest release, which has the most kinds and fields. A soak part adds that of the others.
+/// Runs the commands on the data of every release, because each has resources in other states.
 pub(crate) async fn current() -> Lines {
     let mut lines = Lines::new();
     for name in ReleaseData::names().expect("data of releases") {
-        if ReleaseData::is_tested_in_depth(&name) && !name.ends_with("/version-1") {
+        if !name.ends_with("/version-1") {
             lines.extend(record_with_data(ReleaseData::unpack(&name).expect("it is there")).await);
         }
     }
@@ -58,13 +58,6 @@ async fn record_with_data(stored: ReleaseData) -> Lines {
         let subject = if info.scope == Scope::Global { "operator" } else { "alice" };
         let network = if info.scope == Scope::Network { " --network front" } else { "" };
         asking.record_output(subject, &format!("list {}{network}", info.name));
-        if info.scope == Scope::Workspace {
-            // An empty list has no columns, and some kinds exist only in the second tenant.
-            let has_table = asking.record_columns(subject, &format!("list {} -A", info.name));
-            for options in ["-t globex", "-A -t globex"].into_iter().filter(|_| !has_table) {
-                asking.record_columns(subject, &format!("list {} {options}", info.name));
-            }
-        }
     }
     for (subject, command) in COMMANDS {
         asking.record_output(subject, command);
@@ -94,21 +87,8 @@ impl Recorder {
         String::from_utf8(output.stdout).expect("text")
     }
 
-    /// Records the table columns, with their positions because scripts count them. Returns whether the output is a table.
-    fn record_columns(&mut self, subject: &str, command: &str) -> bool {
-        let table = self.stdout(subject, command);
-        let header = table.lines().next().unwrap_or_default();
-        let columns = header.split("  ").map(str::trim).filter(|column| !column.is_empty());
-        let is_table = header.chars().any(char::is_alphabetic) && !header.chars().any(char::is_lowercase);
-        for (position, column) in columns.enumerate().filter(|_| is_table) {
-            self.lines.insert(format!("rempart {command}: column {} {column}", position + 1));
-        }
-        is_table
-    }
-
-    /// Records the table columns and the JSON fields.
+    /// Records the JSON fields.
     fn record_output(&mut self, subject: &str, command: &str) {
-        self.record_columns(subject, command);
         let json = self.stdout(subject, &format!("{command} -o json"));
         let json: Value =
             serde_json::from_str(&json).unwrap_or_else(|error| panic!("{command}: {error}: {json}"));

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use rempart_api::client::Client;
 use rempart_api::{Kind, Urn};
 use rempart_tests::{
-    Agent, Daemon, Hypervisor, binary, cached_image, console, has_own_network_and_mounts_after,
+    Agent, Daemon, Hypervisor, LAST_RELEASE, binary, cached_image, console, has_own_network_and_mounts_after,
     released_programs, repository, require_program, run, tiny_image, until,
 };
 use serde_json::json;
@@ -277,8 +277,8 @@ async fn controllers_serve_a_host_through_restarts_and_lost_volumes() {
 /// The controllers find each other by the cluster's DNS here, although each new pod has another address.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes minutes: make soak PART=kubernetes-chart"]
-async fn release_cbd8cd2c_is_upgraded() {
-    let Some(released) = released_programs("cbd8cd2c") else { return };
+async fn last_release_is_upgraded() {
+    let Some(released) = released_programs() else { return };
     let prepare = || {
         prepare();
         build_image(&released.join("rempart-controller"), "controller-released");
@@ -288,7 +288,8 @@ async fn release_cbd8cd2c_is_upgraded() {
     }
     let cluster = site().await;
     cluster.import(&cached_archive("controller-released"), "registry.example");
-    cluster.run("mkdir released; git -C $REPOSITORY archive cbd8cd2c:helm | tar -x -C released");
+    cluster
+        .run(&format!("mkdir released; git -C $REPOSITORY archive {LAST_RELEASE}:helm | tar -x -C released"));
     install(&cluster, |commands| {
         let commands = (1..=3).fold(commands.to_owned(), |commands, id| {
             commands.replace(

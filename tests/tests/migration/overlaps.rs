@@ -91,41 +91,8 @@ async fn guest_that_dirties_memory_quickly_arrives() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_of_7a0139e_is_named_until_it_is_upgraded() {
-    let Some(programs) = released_programs("7a0139e") else { return };
-    let released = |agent: &mut rempart_tests::Agent, _: &std::path::Path| {
-        agent.program = Some(programs.join("rempart-agent"))
-    };
-    let mut scenario = Scenario::open(Fixture::open_with(1, released).await, "le500", Some("safe")).await;
-    let source = scenario.guest.host;
-    scenario.start_writing();
-    scenario.fixture.operator.act(&host(source), "drain").await.expect("accepted");
-    for (position, reason) in [(source, "upgrade it first"), (1 - source, "its agent is too old")] {
-        let is_blocked = |status: &serde_json::Value| {
-            status["drain"]["remaining"][0]["message"].to_string().contains(reason)
-        };
-        scenario.wait_for_operator(&host(source), is_blocked).await;
-        scenario.fixture.hosts[position].agent.program = None;
-        scenario.fixture.hosts[position].restart_agent();
-    }
-    // The released agent started this guest.
-    scenario.wait_for_operator(&host(source), |status| status["drain"]["remaining"] == json!([])).await;
-    scenario.follow();
-    scenario.assert_undisturbed().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_of_d22dd728_sends_and_receives_an_unconfined_guest() {
-    migrate_to_and_from_release("d22dd728").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_of_cbd8cd2c_sends_and_receives_a_guest() {
-    migrate_to_and_from_release("cbd8cd2c").await;
-}
-
-async fn migrate_to_and_from_release(commit: &str) {
-    let Some(programs) = released_programs(commit) else { return };
+async fn an_agent_of_the_last_release_sends_and_receives_a_guest() {
+    let Some(programs) = released_programs() else { return };
     let released = |agent: &mut rempart_tests::Agent, _: &std::path::Path| {
         agent.program = (agent.host == "h1").then(|| programs.join("rempart-agent"))
     };

@@ -318,17 +318,12 @@ async fn the_longest_context_that_is_accepted_runs_and_so_does_the_released_gate
     assert!(scenario.ask_through_controllers().contains("assistant"));
     assert_eq!(scenario.loads(), 1, "the engine was killed");
 
-    let Some(released) = rempart_tests::released_programs("cbd8cd2c") else { return };
+    let Some(released) = rempart_tests::released_programs() else { return };
     let mut build = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../images/build"));
     build.arg("model-endpoint").arg(scenario.fixture.dir.path());
     stdout_of(build.env("REMPART_GATEWAY", released.join("rempart-model-gateway")));
     scenario.tenant("image upload model-endpoint.qcow2 --name released --boot bios");
     scenario.tenant("model serve chat --image released --model toy --yes");
-    assert!(scenario.ask_through_controllers().contains("assistant"));
-    assert_eq!(scenario.tenant("endpoint usage chat"), "");
-    let _pebble = scenario.start_authority().await;
-    scenario.refused("model serve chat --domain chat.example", "choose a newer image");
-    assert!(scenario.active().await["publicAddress"].is_null());
     assert!(scenario.ask_through_controllers().contains("assistant"));
 }
 

@@ -1,7 +1,5 @@
 //! Migrates a confined guest while it writes to a volume from an image, which has a snapshot, and to a hot-plugged LUKS volume.
 
-use rempart_tests::released_programs;
-
 use super::guest::{Guest, MIGRATE};
 use super::servers::StockServers;
 
@@ -31,9 +29,6 @@ pub(super) async fn check(servers: &StockServers) {
     guest.assert_only_on(1).await;
     servers.log_progress("a drain has moved it back");
 
-    check_older_agents_are_refused(servers).await;
-    guest.assert_only_on(1).await;
-
     // This time, QEMU has the profile of an incoming guest, and libvirtd has to find the overlays again.
     guest.start_slow_migration().await;
     servers.on(1, "systemctl kill --kill-who=main --signal=KILL libvirtd; systemctl restart libvirtd");
@@ -42,22 +37,4 @@ pub(super) async fn check(servers: &StockServers) {
 
     // The snapshot has travelled both ways, and the mirrors have written around it.
     guest.restore_snapshot().await;
-}
-
-/// An agent of 0.3.0 on either side would leave an overlay on the target, which QEMU could never commit.
-async fn check_older_agents_are_refused(servers: &StockServers) {
-    let Some(programs) = released_programs("d22dd728") else { return };
-    for (server, side) in [(1, "source"), (2, "target")] {
-        servers.upload(server, &programs.join("rempart-agent"), "/root/released");
-        servers.on(server, "chmod +x /root/released; mount --bind /root/released /usr/bin/rempart-agent; systemctl restart rempart-agent");
-        // A migration is also refused while the agent reconnects.
-        servers
-            .wait_for(&format!(
-                "{MIGRATE} 2>&1 | tee /dev/stderr | grep \"{side}'s agent is too old.*upgrade that agent\""
-            ))
-            .await;
-        servers.on(server, "umount --lazy /usr/bin/rempart-agent; systemctl restart rempart-agent");
-    }
-    servers.run("rempart list migrations -o json | jq -e 'all(.[].status | select(.outcome == \"failed\"); .sentBytes == 0)'");
-    servers.log_progress("older agents were refused");
 }

@@ -1,9 +1,10 @@
 //! Opens the Ceph cluster of a release, which pins `pool.json` and the layout of RBD images: their names, base images, LUKS headers
-//! and snapshots.
+//! and snapshots. It also pins the users and secret keys of S3 accounts.
 
 use std::fs;
 
-use rempart_tests::{Ceph, Cluster, ReleaseData, WAIT_TIMEOUT, until_some};
+use rempart_model::gateway_user;
+use rempart_tests::{Ceph, Cluster, ReleaseData, WAIT_TIMEOUT, database, until_some};
 
 use super::{cli, files, read};
 
@@ -24,6 +25,25 @@ pub(super) fn start(stored: &ReleaseData) -> Option<Ceph> {
         fs::remove_file(link).and_then(|()| std::os::unix::fs::symlink(target, link)).expect("replaced");
     }
     Some(Ceph::start_existing(&stored.path("ceph")).expect("it starts"))
+}
+
+/// Checks that the release's S3 account, if it has one, keeps its secret key and still owns its bucket.
+pub(super) fn check_s3_account(stored: &ReleaseData, cluster: &Cluster, ceph: &Ceph) {
+    if !stored.path("s3-settings.txt").exists() {
+        return;
+    }
+    let secret_line = |settings: &str| {
+        let line = settings.lines().find(|line| line.contains("AWS_SECRET_ACCESS_KEY"));
+        line.expect("a secret key").to_owned()
+    };
+    let settings = cli(stored, cluster, "s3 settings assets --authority-path ca.pem -w demo");
+    assert_eq!(secret_line(&settings), secret_line(&read(stored, "s3-settings.txt")));
+
+    let sql = "SELECT uid FROM resource WHERE kind = 'object-storage-account'";
+    let uid = database::query(&cluster.layout, 1, sql).expect("an account");
+    let user = gateway_user(uid.trim().parse().expect("a uid"));
+    let buckets = ceph.run("radosgw-admin", &["bucket", "list", "--uid", &user]).expect("the user exists");
+    assert!(buckets.contains("photos"), "{buckets}");
 }
 
 /// Restores the release's snapshots, and then deletes its volumes. The guests must have booted for the second time.

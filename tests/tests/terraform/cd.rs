@@ -2,7 +2,7 @@
 
 use rempart_api::cd::CD;
 use rempart_api::rescue::RescueStatus;
-use rempart_tests::{built_iso, instance, released_programs, stdout_of, tenant_command};
+use rempart_tests::{built_iso, instance};
 
 use crate::migration::scenario::rempart;
 use crate::terraform::driver::{TerraformCli, has_terraform};
@@ -12,7 +12,9 @@ const MANUAL: &str = include_str!("../../../docs/using/iso.md");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cd_and_rescue_are_managed_only_by_a_configuration_that_names_them() {
-    let Some(released) = released_programs("cbd8cd2c").filter(|_| has_terraform()) else { return };
+    if !has_terraform() {
+        return;
+    }
     let fixture = Fixture::open_hosts(1, 1, |_, _| {}).await;
     let dir = tempfile::tempdir().expect("a directory");
     let example = MANUAL.split("```").find_map(|block| block.strip_prefix("hcl")).expect("an example");
@@ -38,14 +40,7 @@ async fn cd_and_rescue_are_managed_only_by_a_configuration_that_names_them() {
     rempart(&fixture, "set-hardware db-1 --profile compatible --timeout 120");
     rempart(&fixture, "cd attach db-1 debian-installer --timeout 120");
     cli.assert_empty_plan();
-    let run_released = |line: &str| {
-        let current = tenant_command(&fixture.cluster, dir.path(), line);
-        let environment = current.get_envs().filter_map(|(name, value)| Some((name, value?)));
-        stdout_of(
-            std::process::Command::new(released.join("rempart")).args(current.get_args()).envs(environment),
-        );
-    };
-    run_released("label instance db-1 by=older-cli -w w");
+    rempart(&fixture, "label instance db-1 by=cli");
     cli.succeeds("apply -auto-approve");
     assert_cd(Some("debian-installer")).await;
 
@@ -59,14 +54,6 @@ async fn cd_and_rescue_are_managed_only_by_a_configuration_that_names_them() {
     cli.succeeds("apply -auto-approve");
     assert!(!is_rescued().await);
     rempart(&fixture, "rescue db-1 --image debian-installer --timeout 120");
-    for line in [
-        "label instance db-1 by=older-cli -w w",
-        "label instance db-1 by- -w w",
-        "list instances -w w",
-        "audit",
-    ] {
-        run_released(line);
-    }
     cli.assert_empty_plan();
     assert!(is_rescued().await);
 }

@@ -11,6 +11,7 @@ type PinnedPhrase = (&'static str, &'static str, &'static str);
 const CLI: &str = "the released CLI matches it";
 const PROVIDER: &str = "the released Terraform provider matches it";
 const GATEWAY: &str = "the model gateway in released images uses it on its channel to the agent";
+const KUBERNETES: &str = "tenants' Kubernetes clusters, and the resources that belong to them, store it";
 const STORED: &str = "apply stores it, so it can change only with the cluster version";
 
 const PINS: &[PinnedPhrase] = &[
@@ -39,6 +40,20 @@ const PINS: &[PinnedPhrase] = &[
         "agent/src/disk/saved_variables.rs",
         "released agents keep a guest's UEFI variables in this file",
     ),
+    ("block.csi.rempart", "kubernetes/src/", KUBERNETES),
+    ("rempart://{}/{}/", "kubernetes/src/", KUBERNETES),
+    ("kubernetes-cluster", "kubernetes/src/", KUBERNETES),
+    ("kubernetes.cluster-uid", "kubernetes/src/", KUBERNETES),
+    ("kubernetes.created-as", "kubernetes/src/", KUBERNETES),
+    ("kubernetes.service", "kubernetes/src/", KUBERNETES),
+    ("kubernetes.service-uid", "kubernetes/src/", KUBERNETES),
+    ("kubernetes.snapshot-of", "kubernetes/src/", KUBERNETES),
+    ("kubernetes.source", "kubernetes/src/", KUBERNETES),
+    ("kubernetes.volume-mode", "kubernetes/src/", KUBERNETES),
+    ("kubernetes.zone", "kubernetes/src/", KUBERNETES),
+    ("serial", "kubernetes/src/csi/attachment.rs", KUBERNETES),
+    ("origin", "kubernetes/src/csi/attachment.rs", KUBERNETES),
+    ("rempart-csi: this disk is being formatted (v1)", "kubernetes/src/csi/node/", KUBERNETES),
     ("The host rebooted, which interrupted the guest.", "controller/model/src/fleet/hosts.rs", STORED),
     (
         "{} is bound to host {bound}, and {host} has it",

@@ -6,7 +6,6 @@ mod debian;
 pub(crate) mod fixture;
 mod hot_plug;
 mod login;
-mod outdated_agent;
 pub(crate) mod pebble;
 mod provider_networks;
 mod revocation;

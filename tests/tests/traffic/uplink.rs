@@ -4,8 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use rempart_tests::{
-    Agent, Internet, ROUTER, WAIT_TIMEOUT, create_sku, released_programs, stdout_of, tenant_command, until,
-    until_some, volume,
+    Agent, Internet, ROUTER, WAIT_TIMEOUT, create_sku, stdout_of, tenant_command, until, until_some, volume,
 };
 use serde_json::json;
 
@@ -217,26 +216,15 @@ async fn a_failed_host_check_stays_in_the_status_until_one_passes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "boots a guest: make soak PART=networks"]
-async fn the_policy_holds_beside_an_agent_of_d22dd728_and_after_a_restore() {
-    let Some(programs) = released_programs("d22dd728") else { return };
-    let mut fixture = Fixture::open_with(1, |agent, dir| {
-        without_provider(agent, dir);
-        if agent.host == "h1" {
-            agent.program = Some(programs.join("rempart-agent"));
-            agent.environment.retain(|(name, _)| !name.contains("ROUTED"));
-        }
-    })
-    .await;
+async fn a_restored_policy_replaces_the_one_that_a_host_has_stored() {
+    let mut fixture = Fixture::open_with(1, without_provider).await;
     let _internet = Internet::start(fixture.external.namespace(), fixture.dir.path());
     operate(&fixture, "net policy --host-uplink on");
     wait_for(&fixture, "operator", "net policy", "h2 host-uplink").await;
-    wait_for(&fixture, "operator", "net policy", "h1 none").await;
     fixture.create_network("default").await;
     let guest = fixture.run("web", json!({})).await;
     assert_online(&guest).await;
-    wait_for(&fixture, "operator", "migrate acme/w/web", "no access to the external network").await;
 
-    // The restored policy replaces the later one that the host has stored.
     let keys = fixture.back_up_control_plane();
     operate(&fixture, "net policy --host-uplink off");
     guest.command(&format!("while ping -c 1 -W 1 {ROUTER}; do sleep 1; done; echo $((6 * 7))"), "42").await;

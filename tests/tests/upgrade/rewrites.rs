@@ -11,7 +11,7 @@ use rempart_api::client::Client;
 use rempart_api::{Kind, Scope, Urn, additions};
 use rempart_model::ClusterVersion;
 use rempart_terraform::kinds::RESOURCES;
-use rempart_tests::{Cluster, ReleaseData, WAIT_TIMEOUT, released_programs, until_some};
+use rempart_tests::{Cluster, LAST_RELEASE, ReleaseData, WAIT_TIMEOUT, released_programs, until_some};
 use serde_json::{Value, json};
 
 use crate::interfaces::specs::fields_of;
@@ -20,21 +20,6 @@ use crate::terraform::kinds::generated;
 use crate::terraform::samples::{is_operators, put, samples};
 
 const LABEL: &str = "rewritten-by";
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_7a0139e_clears_nothing() {
-    rewrite_everything("7a0139e", 3).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_d22dd728_clears_nothing() {
-    rewrite_everything("d22dd728", 4).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn release_cbd8cd2c_clears_nothing() {
-    rewrite_everything("cbd8cd2c", 5).await;
-}
 
 /// The coverage of a run: the kinds and fields in its clusters, and the kinds that each released client has updated.
 #[derive(Default)]
@@ -45,9 +30,10 @@ struct Coverage {
     by_provider: BTreeSet<Kind>,
 }
 
-/// Runs the programs of the release at `commit`, whose newest cluster version is `version`.
-async fn rewrite_everything(commit: &str, version: u32) {
-    let Some(programs) = released_programs(commit) else { return };
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn last_release_clears_nothing() {
+    let Some(programs) = released_programs() else { return };
+    let version = ClusterVersion::NEWEST.0 - 1;
     let mut coverage = Coverage::default();
     let fixture = fixture().await;
     let samples = samples();
@@ -72,7 +58,7 @@ async fn rewrite_everything(commit: &str, version: u32) {
         .rewrite_all(&mut coverage)
         .await;
 
-    let stored = ReleaseData::unpack("cbd8cd2c/ceph").expect("it is there");
+    let stored = ReleaseData::unpack(&format!("{LAST_RELEASE}/ceph")).expect("it is there");
     let cluster = &Cluster::start_layout(stored.layout().expect("ports"), &[]).await.expect("a cluster");
     cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
     add_domains(cluster).await;
@@ -96,7 +82,7 @@ async fn rewrite_everything(commit: &str, version: u32) {
     }
 }
 
-/// Gives the stored model endpoint an automatic certificate, which its release did not offer.
+/// Gives the stored model endpoint an automatic certificate, which the recorded data lacks.
 async fn add_domains(cluster: &Cluster) {
     let alice = cluster.client(1, "alice").expect("a client");
     let endpoint = Urn::in_workspace(Kind::ModelEndpoint, "globex", "demo", "chat");

@@ -78,56 +78,6 @@ async fn a_backup_outlives_its_volume_and_its_cluster() {
     assert_eq!(chunks(backup_dir.path()), Vec::<PathBuf>::new(), "nothing of them is left");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_of_7a0139e_shares_a_repository_with_newer_backups() {
-    let Some(programs) = rempart_tests::released_programs("7a0139e") else { return };
-    let mut lab = Lab::open(1).await;
-    let backup_dir = create_backup_target(&lab.operator, "main").await;
-    lab.wait_until_active(&lab.create("web", json!({})).await).await;
-    let run_agent = |lab: &mut Lab, is_released: bool| {
-        lab.kill_agent();
-        lab.agent.program = is_released.then(|| programs.join("rempart-agent"));
-        lab.start_agent();
-    };
-    let create = async |lab: &Lab, name: &str| {
-        let spec = json!({ "spec": { "blockStorageRef": "block-storages/web" } });
-        lab.alice.put(&backup(name), &spec).await.expect("accepted");
-        verified(lab, name).await;
-    };
-    create(&lab, "new").await;
-    let of_new = chunks(backup_dir.path());
-
-    // Its last backup: the released agent then deletes the whole repository, as far as it knows it.
-    run_agent(&mut lab, true);
-    create(&lab, "old").await;
-    delete(&lab, &backup("old")).await;
-    assert_eq!(chunks(backup_dir.path()), of_new);
-    create(&lab, "kept").await;
-
-    // It would copy only the size that the volume had at the request.
-    lab.kill_agent();
-    let spec = json!({ "spec": { "blockStorageRef": "block-storages/web" } });
-    lab.alice.put(&backup("grown"), &spec).await.expect("accepted");
-    let mut larger = lab.view(&volume("web")).await.expect("it exists").spec;
-    larger["sizeGB"] = json!(3);
-    lab.alice.put(&volume("web"), &json!({ "spec": larger })).await.expect("it may grow");
-    lab.start_agent();
-    lab.wait_for_status(&backup("grown"), "to wait for a newer agent", |status| {
-        reason(status) == "VolumeGrown"
-    })
-    .await;
-    lab.alice.delete(&backup("grown")).await.expect("accepted");
-
-    run_agent(&mut lab, false);
-    let key = lab.agent.data_dir.join("key");
-    std::fs::write(&key, workspace_key(&lab, backup_dir.path())).expect("a file");
-    let verify = ["verify", &*backup_dir.path().to_string_lossy(), "--key-file", &*key.to_string_lossy()]
-        .map(str::to_owned);
-    assert_eq!(run("rempart-restore", &verify.each_ref().map(String::as_str)).matches("good").count(), 2);
-    delete(&lab, &backup("kept")).await;
-    assert_eq!(chunks(backup_dir.path()), of_new);
-}
-
 /// At 1 MiB a second, kills the agent after the first chunk is stored. The next agent stores only the missing chunks.
 async fn check_interrupted_backup_resumes(lab: &mut Lab, guest: &str, backup_dir: &Path, spec: &Value) {
     let scatter = "for i in 0 1 2 3 4 5 6 7; do echo $i | dd of=$d bs=1M seek=$((400+4*i)) conv=fsync 2>/dev/null; done";

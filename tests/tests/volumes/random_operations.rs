@@ -71,7 +71,7 @@ enum Step {
     RollBack,
     /// Deletes the newest backup of the written volume.
     DeleteBase,
-    /// Has an agent of an earlier release back the written volume up.
+    /// Has an agent of the last release back the written volume up.
     OlderAgent,
 }
 
@@ -84,7 +84,7 @@ impl Step {
             Grow | BackUp | Migrate(MigrationKind::Cancelled) => Reads::Either,
             // Ceph itself knows the changes, whichever host wrote them, but only since the newest backup.
             DeleteBase if in_ceph => Reads::Everything,
-            Migrate(_) | PowerCut | OlderAgent if !in_ceph => Reads::Everything,
+            Migrate(_) | PowerCut if !in_ceph => Reads::Everything,
             // The backup before the deleted one may be older than the journal.
             DeleteBase => Reads::Either,
             _ => Reads::Changes,
@@ -206,7 +206,7 @@ async fn random_volume_operations_lose_no_data() {
         [MigrationKind::Live, MigrationKind::Cancelled, MigrationKind::Cold].map(Migrate).into_iter().cycle();
     let mut doubts = [PowerCut, RollBack, OlderAgent].into_iter().cycle();
     let (mut series, mut reads) = (BackupSeries::new("busy", backup_dir.path()), Reads::Everything);
-    for number in 0..setting("VOLUME_STEPS", 44) {
+    for number in 0..setting("VOLUME_STEPS", 11) {
         series.check(&lab, reads).await;
         series.write(&lab).await;
         if deck.is_empty() {

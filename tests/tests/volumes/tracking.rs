@@ -120,11 +120,11 @@ impl BackupSeries {
         self.run_in_guest(lab, &read, &sha256_of(restored.as_flattened())).await;
     }
 
-    /// Has an agent of 0.4.0, which knows no bitmaps, create the next backup.
+    /// Has an agent of the last release create the next backup.
     pub(super) async fn check_with_older_agent(&mut self, lab: &mut Lab) {
-        let Some(programs) = released_programs("cbd8cd2c") else { return };
+        let Some(programs) = released_programs() else { return };
         replace_agent(lab, Some(programs.join("rempart-agent"))).await;
-        self.check(lab, Reads::Either).await;
+        self.check(lab, Reads::Changes).await;
         replace_agent(lab, None).await;
     }
 }
@@ -132,11 +132,6 @@ impl BackupSeries {
 async fn replace_agent(lab: &mut Lab, program: Option<PathBuf>) {
     lab.kill_agent();
     lab.agent.program = program;
-    // An agent refuses settings that it does not know.
-    lab.agent.environment.retain(|(name, _)| *name != NO_FULL_READS.0);
-    lab.agent
-        .environment
-        .extend(lab.agent.program.is_none().then(|| (NO_FULL_READS.0, NO_FULL_READS.1.to_owned())));
     lab.start_agent();
     until_some("the agent to connect", WAIT_TIMEOUT, || async {
         let host = lab.operator.get(&Urn::global(Kind::Host, &lab.agent.host)).await.expect("it exists");

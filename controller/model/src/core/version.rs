@@ -22,10 +22,11 @@
 //! | 3 | host disk usage in `Command::HostSeen`; `Command::Create`: a create-only PUT; `Command::Adopt`, and the orphan details that hosts report for it; networks that carry packets: their VNIs, the NICs in guests' hardware, and hosts' network settings; `Command::Instance`: instance actions in any state; hosts' guest hardware capabilities, and hardware upgrades; subjects of up to 288 characters; hot-unplug of volumes; `Command::Revert`, and snapshots; `Command::Backup`, and backups; encrypted volumes, and `Command::Unlock`; storage pools; browser sessions |
 //! | 4 | `Command::Batch`, owners and deletion protection; `Command::Migration`, and drains; `Command::Failover`, fences and BMCs; volume backup format 2, and calendar schedules; encrypted uploads; the identity of imported guests; `Command::HostAddresses`; default SKUs; the other constants below that are 4 |
 //! | 5 | `Command::Model`, the model catalogue and model endpoints; `Command::User`; `Command::Download`; `Command::Network`; load balancers, certificates and NAT gateways; GPUs; the other constants below that are 5 |
-//! | 6 | not released yet: `Command::Session`, `Command::Member`, `Command::Billing`, `Command::Notification`, `Command::ObjectStorage`, `Command::Audit`; the constants below that are 6 |
+//! | 6 | `Command::Session`, `Command::Member`, `Command::Billing`, `Command::Notification`, `Command::ObjectStorage`, `Command::Audit`; the constants below that are 6 |
+//! | 7 | not released yet: the constants below that are 7 |
 //!
-//! Versions 1 and 2 were released in `be371ab`, 3 in `7a0139e`, 4 in `d22dd728`, and 5 in `cbd8cd2c`. Their entries and meanings are
-//! frozen.
+//! Versions 1 and 2 were released in `be371ab`, 3 in `7a0139e`, 4 in `d22dd728`, 5 in `cbd8cd2c`, and 6 in `de0ae4b2`. Their entries
+//! and meanings are frozen.
 
 use rempart_api::load_balancer::Frontend;
 use rempart_api::tenancy::Quota;
@@ -48,7 +49,7 @@ impl ClusterVersion {
     /// The oldest version that this program can run. Always the first, so that stored data of every release opens.
     pub const OLDEST: ClusterVersion = Self::FIRST;
     /// The newest version that this program knows.
-    pub const NEWEST: ClusterVersion = ClusterVersion(6);
+    pub const NEWEST: ClusterVersion = ClusterVersion(7);
 
     /// The first version that records when a host's failure began.
     pub(crate) const WITH_FAILURE_TIMES: ClusterVersion = ClusterVersion(2);
