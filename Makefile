@@ -47,7 +47,7 @@ soak: as-root setup test-runner ## Run one part of the slow tests, in about 30 m
 	@$(RUNNER) $(if $(PART),soak.$(PART) $(ONLY))
 
 .PHONY: soak-next
-soak-next: as-root setup test-runner ## Run the soak part that has just failed, or else the one that has waited longest
+soak-next: as-root setup test-runner ## Run soak parts for about 30 minutes (SOAK_MINUTES): those that have just failed, then those that have waited longest
 	@$(RUNNER) soak-next
 
 # The runner builds the test programs that it needs.

@@ -2,7 +2,7 @@
 
 use std::io::{Read as _, Seek as _};
 use std::num::NonZero;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -14,11 +14,11 @@ use crate::suite::Suite;
 /// Start of the line that a test prints when a prerequisite is missing. The reason follows.
 const SKIP_MARKER: &str = "SKIPPED: ";
 
-/// Time after which a test is killed, in the notation of `timeout`.
-const TIME_LIMIT: &str = "25m";
+/// Time after which a test is killed.
+const TIME_LIMIT: Duration = Duration::from_mins(25);
 
 /// The same for soak parts with ignored tests, which build images and emulate whole servers.
-const LONG_TIME_LIMIT: &str = "75m";
+const LONG_TIME_LIMIT: Duration = Duration::from_mins(75);
 
 /// Texts in a panic's message which show that the test gave up waiting for a process: that of the tests' polling functions, tokio's,
 /// that of a client or a connection attempt, and that of a socket's read timeout.
@@ -69,8 +69,16 @@ pub(crate) struct TestResult<'a> {
     pub(crate) duration: Duration,
 }
 
+/// A function that returns the command which runs a test within a time limit. The test's program and arguments are appended to it.
+pub(crate) type Launcher = fn(Duration) -> Command;
+
 /// Runs `tests` in order, `jobs` at a time, and prints a line for each.
-pub(crate) fn run_all<'a>(tests: &'a [Test], suite: &Suite, jobs: usize) -> Vec<TestResult<'a>> {
+pub(crate) fn run_all<'a>(
+    tests: &'a [Test],
+    suite: &Suite,
+    jobs: usize,
+    launcher: Launcher,
+) -> Vec<TestResult<'a>> {
     let queue = Mutex::new(tests.iter());
     let next = || queue.lock().ok()?.next();
     let finished = AtomicBool::new(false);
@@ -84,7 +92,7 @@ pub(crate) fn run_all<'a>(tests: &'a [Test], suite: &Suite, jobs: usize) -> Vec<
                 }
             });
         }
-        let work = || std::iter::from_fn(next).map(|test| run_one(test, suite)).collect::<Vec<_>>();
+        let work = || std::iter::from_fn(next).map(|test| run_one(test, suite, launcher)).collect::<Vec<_>>();
         let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(work)).collect();
         let results: Vec<_> = workers.into_iter().map(thread::ScopedJoinHandle::join).collect();
         finished.store(true, Ordering::Relaxed);
@@ -98,7 +106,7 @@ pub(crate) fn run_all<'a>(tests: &'a [Test], suite: &Suite, jobs: usize) -> Vec<
             failed.into_iter().filter(|result| result.outcome == Outcome::Failed { has_timed_out: true })
         {
             println!("Retrying {} alone", result.test.id);
-            if run_one(result.test, suite).outcome == Outcome::Passed {
+            if run_one(result.test, suite, launcher).outcome == Outcome::Passed {
                 result.outcome = Outcome::Flaky;
             }
         }
@@ -106,9 +114,9 @@ pub(crate) fn run_all<'a>(tests: &'a [Test], suite: &Suite, jobs: usize) -> Vec<
     results
 }
 
-fn run_one<'a>(test: &'a Test, suite: &Suite) -> TestResult<'a> {
+fn run_one<'a>(test: &'a Test, suite: &Suite, launcher: Launcher) -> TestResult<'a> {
     let start = Instant::now();
-    let (outcome, output) = execute(test, suite).unwrap_or_else(|error| {
+    let (outcome, output) = execute(test, suite, launcher).unwrap_or_else(|error| {
         (Outcome::Failed { has_timed_out: false }, format!("cannot run it: {error}\n"))
     });
     let duration = start.elapsed();
@@ -122,17 +130,17 @@ fn run_one<'a>(test: &'a Test, suite: &Suite) -> TestResult<'a> {
 }
 
 /// Returns the outcome of one run, and the test's output.
-fn execute(test: &Test, suite: &Suite) -> std::io::Result<(Outcome, String)> {
-    // Not a pipe: a daemon that outlives a crashed test would keep it open.
+fn execute(test: &Test, suite: &Suite, launcher: Launcher) -> std::io::Result<(Outcome, String)> {
     let mut log = tempfile::tempfile()?;
-    let mut command = Command::new("timeout");
-    let limit = if suite.include_ignored { LONG_TIME_LIMIT } else { TIME_LIMIT };
-    command.args(["--foreground", "--verbose", "--signal=KILL", limit]).arg(&test.program);
-    command.args(["--exact", &test.name, "--nocapture"]);
+    let mut command = launcher(if suite.include_ignored { LONG_TIME_LIMIT } else { TIME_LIMIT });
+    command.arg(&test.program).args(["--exact", &test.name, "--nocapture"]);
     command.args(suite.include_ignored.then_some("--include-ignored"));
     command.envs(suite.env.iter().filter(|(name, _)| std::env::var_os(name).is_none()));
-    command.current_dir(&test.directory).stdin(Stdio::null());
-    let status = command.stdout(log.try_clone()?).stderr(log.try_clone()?).status()?;
+    command.current_dir(&test.directory).stdout(log.try_clone()?).stderr(log.try_clone()?);
+    let mut child = command.spawn()?;
+    // Otherwise `wait` would close it, which tells the supervisor that the runner has ended.
+    let _input = child.stdin.take();
+    let status = child.wait()?;
     let mut output = Vec::new();
     log.rewind()?;
     log.read_to_end(&mut output)?;
@@ -201,7 +209,7 @@ mod tests {
         let tests = [Test { program, directory: dir.path().to_owned(), ..Test::default() }];
         let mut suite = Suite::default();
         suite.retry_timeouts = true;
-        run_all(&tests, &suite, 1).remove(0).outcome
+        run_all(&tests, &suite, 1, |_| Command::new("env")).remove(0).outcome
     }
 
     #[test]

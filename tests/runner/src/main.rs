@@ -13,8 +13,10 @@ mod report;
 mod rotation;
 mod skips;
 mod suite;
+mod supervisor;
 mod table;
 
+use std::ffi::OsString;
 use std::fs::{self, Permissions};
 use std::hash::{BuildHasher as _, RandomState};
 use std::num::NonZero;
@@ -22,7 +24,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use clap::Parser;
@@ -48,10 +50,23 @@ struct Arguments {
     /// Write the times of the tests to tests/budget.tsv
     #[arg(long)]
     record_times: bool,
+    /// Minutes that soak-next fills with parts
+    #[arg(long, env = "SOAK_MINUTES", default_value_t = 30)]
+    minutes: u64,
+    /// Run the program after `--` as one test, and kill it after this many seconds
+    #[arg(long, hide = true)]
+    supervise: Option<u64>,
+    #[arg(last = true, hide = true)]
+    supervised: Vec<OsString>,
 }
 
 fn main() -> ExitCode {
-    match run(&Arguments::parse()) {
+    let arguments = Arguments::parse();
+    let result = match arguments.supervise {
+        Some(seconds) => supervisor::supervise(Duration::from_secs(seconds), &arguments.supervised),
+        None => run(&arguments),
+    };
+    match result {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -61,26 +76,60 @@ fn main() -> ExitCode {
     }
 }
 
-/// Returns whether the suite succeeded.
+/// Returns whether the suite succeeded, or with soak-next all of them.
 fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     let mut suites = Suites::built_in()?;
-    let mut rotation = Rotation::from_table(&Table::read(rotation::PATH)?, &suites.part_names())?;
-    let name = match arguments.suite.as_deref() {
-        None => {
-            print!("{}", suites.describe_parts(|part| rotation.latest(part)));
-            return Ok(true);
-        }
-        Some("soak-next") => {
-            format!("soak.{}", rotation.next(&suites.part_names()).context("there is no soak part")?)
-        }
-        Some(name) => name.to_owned(),
+    let Some(name) = arguments.suite.as_deref() else {
+        let rotation = Rotation::read(&suites.part_names())?;
+        print!("{}", suites.describe_parts(|part| rotation.latest(part)));
+        return Ok(true);
     };
-    let is_whole = arguments.prefixes.is_empty();
-    let mut suite = suites.get(&name)?.clone();
-
+    let is_rotation = name == "soak-next";
+    if !is_rotation {
+        // A misspelt name is refused before the build.
+        suites.get(name)?;
+    }
     let building = Instant::now();
-    let tests = suites.select(&suite, discovery::tests(&arguments.prefixes)?, &arguments.prefixes)?;
+    let tests = discovery::tests(&arguments.prefixes)?;
     println!("{}", report::stage("discovery of the tests", building.elapsed()));
+    if is_rotation {
+        run_next_parts(arguments, &mut suites, &tests)
+    } else {
+        run_suite(arguments, &mut suites, name, tests)
+    }
+}
+
+/// Runs the soak parts that are due until the time is filled, also after a failure. Returns whether all of them succeeded.
+fn run_next_parts(arguments: &Arguments, suites: &mut Suites, tests: &[Test]) -> anyhow::Result<bool> {
+    let start = Instant::now();
+    let mut done: Vec<String> = Vec::new();
+    let mut has_succeeded = true;
+    loop {
+        let parts = suites.part_names();
+        let rotation = Rotation::read(&parts)?;
+        let minutes_left = arguments.minutes.saturating_sub(start.elapsed().as_secs() / 60);
+        let Some(part) = rotation.next(&parts, &done, minutes_left).map(str::to_owned) else {
+            println!("\nSoak parts of this run, in {} minutes:", start.elapsed().as_secs().div_ceil(60));
+            for part in &done {
+                println!("  {part:<21}{}", rotation.latest(part));
+            }
+            return Ok(has_succeeded);
+        };
+        has_succeeded &= run_suite(arguments, suites, &format!("soak.{part}"), tests.to_vec())?;
+        done.push(part);
+    }
+}
+
+/// Runs the suite `name`, which selects from `tests`, and returns whether it succeeded.
+fn run_suite(
+    arguments: &Arguments,
+    suites: &mut Suites,
+    name: &str,
+    tests: Vec<Test>,
+) -> anyhow::Result<bool> {
+    let is_whole = arguments.prefixes.is_empty();
+    let mut suite = suites.get(name)?.clone();
+    let tests = suites.select(&suite, tests, &arguments.prefixes)?;
 
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
     let jobs = arguments.jobs.or(suite.jobs).map_or(2 * cores, NonZero::get);
@@ -88,6 +137,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     suite.cpu_load |= arguments.record_times && tests.len() < jobs;
     println!("{name}: {} tests, {jobs} at a time", tests.len());
 
+    let mut rotation = Rotation::read(&suites.part_names())?;
     let part = name.strip_prefix("soak.");
     let seeds = draw_seeds(&mut suite, |variable| rotation.failing_seed(part?, variable));
     let soak =
@@ -103,13 +153,19 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         save(&interrupted, part)?;
     }
     let start = Instant::now();
-    let results = execute(&suites, suite, &tests, jobs);
+    let results = execute(suites, suite, &tests, jobs);
     println!("\n{}", report::stage("tests", start.elapsed()));
     if let Some((part, run)) = soak {
         println!("{}", rotation.record(part, run.finish(start.elapsed(), results.as_deref())));
         save(&rotation, part)?;
     }
-    let results = results?;
+    let results = match results {
+        Ok(results) => results,
+        Err(error) => {
+            eprintln!("rempart-test-runner: {error:#}");
+            return Ok(false);
+        }
+    };
 
     let run = if is_whole { name.replace('.', "-") } else { "selection".to_owned() };
     let times = build_directory()?.join(format!("times-{run}.tsv"));
@@ -160,7 +216,7 @@ fn execute<'a>(
     let fixtures = tempfile::Builder::new().permissions(Permissions::from_mode(0o711)).tempdir()?;
     suite.env.insert("REMPART_TEST_FIXTURES".to_owned(), fixtures.path().display().to_string());
 
-    let mut results = execution::run_all(tests, &suite, jobs);
+    let mut results = execution::run_all(tests, &suite, jobs, supervisor::command);
     let policy = SkipPolicy {
         expected: &suites.expected_skips,
         unavailable_tools: build_directory()?.with_file_name("test-tools/unavailable"),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 
 use crate::cargo::stdout;
 use crate::execution::{Outcome, TestResult};
@@ -12,6 +12,9 @@ use crate::table::{Table, repository};
 
 /// The path of the table in the repository.
 pub(crate) const PATH: &str = "tests/soak-results.tsv";
+
+/// The minutes that a part is expected to take if it has no complete run.
+const USUAL_MINUTES: u64 = 10;
 
 /// The result of a whole part.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,7 +46,8 @@ pub(crate) struct SoakRun {
     /// The start in UTC, as `2026-12-31T17:00Z`, so that texts sort by time.
     started: String,
     commit: String,
-    minutes: String,
+    /// The duration, rounded up; 0 if the run was interrupted.
+    minutes: u64,
     verdict: Verdict,
     /// The variables with the run's fresh seeds, as `NAME=VALUE` separated by spaces.
     seeds: String,
@@ -53,21 +57,10 @@ pub(crate) struct SoakRun {
 impl SoakRun {
     /// Returns a run with these seeds that starts now, and counts as interrupted until it is finished.
     pub(crate) fn start(seeds: String) -> anyhow::Result<SoakRun> {
-        let mut git = Command::new("git");
-        git.args([
-            "-c",
-            "safe.directory=*",
-            "describe",
-            "--always",
-            "--abbrev=8",
-            "--exclude=*",
-            "--dirty=+",
-        ]);
         Ok(SoakRun {
             started: stdout(Command::new("date").args(["--utc", "+%FT%RZ"]))?.trim().to_owned(),
-            commit: stdout(git.current_dir(repository()))
-                .map_or_else(|_| "none".to_owned(), |name| name.trim().to_owned()),
-            minutes: "0".to_owned(),
+            commit: checked_out_commit().unwrap_or_else(|_| "none".to_owned()),
+            minutes: 0,
             verdict: Verdict::Failed,
             seeds,
             note: "interrupted".to_owned(),
@@ -82,8 +75,19 @@ impl SoakRun {
     ) -> SoakRun {
         let (verdict, note) = results.map_or_else(|error| (Verdict::Failed, error.to_string()), judge);
         let note = note.split_whitespace().collect::<Vec<_>>().join(" ");
-        SoakRun { minutes: took.as_secs().div_ceil(60).to_string(), verdict, note, ..self }
+        SoakRun { minutes: took.as_secs().div_ceil(60), verdict, note, ..self }
     }
+}
+
+/// Returns the abbreviated commit, followed by a + if any file other than the table of results has changes.
+fn checked_out_commit() -> anyhow::Result<String> {
+    let git = |arguments: &[&str]| {
+        stdout(Command::new("git").args(["-c", "safe.directory=*"]).args(arguments).current_dir(repository()))
+    };
+    let commit = git(&["rev-parse", "--short=8", "HEAD"])?;
+    let changes = git(&["diff", "--name-only", "HEAD"])?;
+    let mark = if changes.lines().all(|path| path == PATH) { "" } else { "+" };
+    Ok(format!("{}{mark}", commit.trim()))
 }
 
 /// Returns the verdict, and the names of the tests that did not pass.
@@ -105,8 +109,12 @@ fn judge(results: &[TestResult<'_>]) -> (Verdict, String) {
 pub(crate) struct Rotation(BTreeMap<String, SoakRun>);
 
 impl Rotation {
-    /// Parses the table, whose rows must belong to `parts`.
-    pub(crate) fn from_table(table: &Table, parts: &[&str]) -> anyhow::Result<Rotation> {
+    /// Reads the committed table, whose rows must belong to `parts`.
+    pub(crate) fn read(parts: &[&str]) -> anyhow::Result<Rotation> {
+        Rotation::from_table(&Table::read(PATH)?, parts)
+    }
+
+    fn from_table(table: &Table, parts: &[&str]) -> anyhow::Result<Rotation> {
         let mut runs = BTreeMap::new();
         for row in &table.rows {
             let [part, started, commit, minutes, verdict, rest @ ..] = row.as_slice() else {
@@ -120,7 +128,8 @@ impl Rotation {
                     "{PATH} has a row for {part}, which is not a part in tests/suites.toml: remove the row"
                 );
             }
-            let [started, commit, minutes] = [started, commit, minutes].map(String::clone);
+            let [started, commit] = [started, commit].map(String::clone);
+            let minutes = minutes.parse().with_context(|| format!("{PATH}: the minutes of {part}"))?;
             let (seeds, note) = rest
                 .split_first()
                 .map_or_else(Default::default, |(seeds, note)| (seeds.clone(), note.join(" ")));
@@ -143,19 +152,33 @@ impl Rotation {
 
     fn rows(&self) -> Vec<Vec<String>> {
         let row = |(part, run): (&String, &SoakRun)| {
-            [part, &run.started, &run.commit, &run.minutes, run.verdict.name(), &run.seeds, &run.note]
+            let minutes = run.minutes.to_string();
+            [part, &run.started, &run.commit, &minutes, run.verdict.name(), &run.seeds, &run.note]
                 .map(str::to_owned)
                 .to_vec()
         };
         self.0.iter().map(row).collect()
     }
 
-    /// Returns the part to run next: one that has just failed, or else one that has never run, or else the stalest.
-    pub(crate) fn next<'a>(&self, parts: &[&'a str]) -> Option<&'a str> {
-        parts.iter().copied().min_by_key(|part| {
+    /// Returns the part to run after those that are `done`: one that has just failed, or else one that has never run, or else the
+    /// stalest.
+    ///
+    /// The first part may take any time, and each later one must fit into `minutes_left`. A long part that is passed over stays the
+    /// stalest, so it comes first in a later run.
+    pub(crate) fn next<'a>(&self, parts: &[&'a str], done: &[String], minutes_left: u64) -> Option<&'a str> {
+        let waiting = parts.iter().copied().filter(|part| !done.iter().any(|other| other == part));
+        let fitting = waiting.filter(|part| done.is_empty() || self.expected_minutes(part) <= minutes_left);
+        fitting.min_by_key(|part| {
             let run = self.0.get(*part);
             (run.is_none_or(|run| run.verdict != Verdict::Failed), run.map(|run| &run.started))
         })
+    }
+
+    fn expected_minutes(&self, part: &str) -> u64 {
+        match self.0.get(part) {
+            Some(run) if run.minutes > 0 => run.minutes,
+            _ => USUAL_MINUTES,
+        }
     }
 
     /// Returns the value of the seed `variable` in a part's latest run, if that failed. Another seed could pass and hide the failure.
@@ -212,7 +235,7 @@ mod tests {
         let mut rotation = Rotation::from_table(&Table::parse(TABLE), &PARTS).unwrap();
         let mut order = Vec::new();
         for has_failed in [true, true, false, false] {
-            let part = rotation.next(&PARTS).unwrap();
+            let part = rotation.next(&PARTS, &[], 0).unwrap();
             let outcome = if has_failed { Outcome::Failed { has_timed_out: false } } else { Outcome::Passed };
             rotation.record(part, run_with(outcome));
             order.push(part);
@@ -220,6 +243,21 @@ mod tests {
         assert_eq!(order, ["c", "c", "b", "a"]);
         assert_eq!(rotation.rows()[2][3..], ["2", "failed again", "OTHER=1 SEED=7", "e2e::x"]);
         assert_eq!(PARTS.map(|part| rotation.failing_seed(part, "SEED")), [None, None, Some("7")]);
+    }
+
+    #[test]
+    fn a_run_takes_each_part_once_while_one_fits_and_always_takes_the_first() {
+        let order = |mut minutes_left: u64| {
+            let mut rotation = Rotation::from_table(&Table::parse(TABLE), &PARTS).unwrap();
+            let mut done = Vec::new();
+            while let Some(part) = rotation.next(&PARTS, &done, minutes_left) {
+                minutes_left = minutes_left.saturating_sub(rotation.expected_minutes(part));
+                rotation.record(part, run_with(Outcome::Failed { has_timed_out: false }));
+                done.push(part.to_owned());
+            }
+            done.concat()
+        };
+        assert_eq!([30, 17, 16, 0].map(order), ["cba", "cb", "ca", "c"]);
     }
 
     #[test]
