@@ -17,7 +17,7 @@
 //! | `links.rs` | links in the documentation |
 //! | `web_console.rs` | constructs forbidden in the web console |
 //! | `translations.rs` | French translations of API messages in the web console |
-//! | `budget.rs` | the time of CI |
+//! | `budget.rs`, `guards.rs` | the time of CI; the tests that never leave it |
 //! | `external.rs` | licences of dependencies (cargo-deny), and Python (ruff) |
 //!
 //! These tests depend only on std, so they run even when everything else is broken.
@@ -27,6 +27,7 @@ mod dependencies;
 mod external;
 mod forbidden;
 mod guarantees;
+mod guards;
 mod kinds;
 mod layers;
 mod links;
@@ -214,4 +215,9 @@ fn api_messages_have_french_translations() {
 #[test]
 fn ci_fits_its_time_budget() {
     enforce(budget::rule);
+}
+
+#[test]
+fn guards_stay_in_ci() {
+    enforce(guards::rule);
 }

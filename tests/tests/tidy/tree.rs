@@ -81,6 +81,11 @@ impl SourceTree {
         SourceTree { files }
     }
 
+    /// Returns the text of a file, which is empty if the file is missing.
+    pub(crate) fn text(&self, path: &str) -> &str {
+        self.files.iter().find(|file| file.path == path).map_or("", |file| &file.text)
+    }
+
     pub(crate) fn rust(&self) -> impl Iterator<Item = &SourceFile> {
         self.files.iter().filter(|file| file.is_rust())
     }
