@@ -1,6 +1,6 @@
 //! Tests mixed-release clusters and rolling upgrades under load.
 //!
-//! The tests with a released program are skipped unless `scripts/released` has provided it. The last test needs none: it limits the
+//! The tests with a released program are skipped unless `scripts/released` has provided it. The others limit the
 //! current program to an earlier cluster version.
 
 mod clients;
@@ -141,6 +141,38 @@ async fn mixed_releases_coexist_until_all_are_upgraded() {
     // Low enough that a call of a later version has to be refused meanwhile.
     let limit = (ClusterVersion::WITH_CREATE.0 - 1).to_string();
     upgrade(None, &[("REMPART_CLUSTER_VERSION_LIMIT", &limit)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_older_controller_does_not_vote_until_it_is_upgraded() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let layout = Layout::with_spares(&dir.path().join("c"), 1, 1).expect("ports");
+    let mut cluster = Cluster::start_layout(layout, &[]).await.expect("a cluster");
+    cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
+    let operator = client(&cluster, 1, "operator");
+    cluster.environment.push(("REMPART_CLUSTER_VERSION_LIMIT", (ClusterVersion::NEWEST.0 - 1).to_string()));
+    cluster.start_controller(2).expect("it starts");
+    operator.join_replica(2, &cluster.layout.internal_address(2)).await.expect("accepted");
+    until_some("the newcomer to have the log, and to wait for its upgrade", WAIT_TIMEOUT, || async {
+        let list = operator.replicas().await.map_err(|error| error.to_string())?;
+        let [leader, newcomer] = [0, 1].map(|position| &list.items[position].status);
+        let waits = newcomer.waiting_for.as_ref().is_some_and(|why| why.contains("upgrade it"));
+        if waits && newcomer.matched_index == leader.matched_index {
+            Ok(())
+        } else {
+            Err(format!("{list:?}"))
+        }
+    })
+    .await;
+
+    // An older release stops at this point, which would cost a cluster of two voters its quorum.
+    cluster.kill(2);
+    let tenant = json!({ "spec": { "owners": ["alice"] } });
+    operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a quorum");
+    wait_for_voters(&operator, &[1]).await;
+    cluster.environment.clear();
+    cluster.start_controller(2).expect("it starts");
+    wait_for_voters(&operator, &[1, 2]).await;
 }
 
 /// From controllers of `program`, or today's, started with `limit`, to today's without.

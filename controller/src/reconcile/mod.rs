@@ -109,7 +109,7 @@ pub async fn run(
             () = restored::once_resumed(&replica, composites::run(&node, &replica, &*settings.secrets)) => return,
             () = restored::once_resumed(&replica, schedules::run(&node, &replica)) => {}
             () = restored::once_resumed(&replica, billing::run(&node, &replica)) => {}
-            () = replicas::run(&node, &replica, &replicas.check_leaving, &replicas.held_up) => return,
+            () = replicas::run(&node, &replica, fetch_reports, &replicas.check_leaving, &replicas.held_up) => return,
             () = restored::once_resumed(&replica, deadlines::run(&node, &replica, settings.deadline_percent)) => {}
             () = compare::run(&node, &replica, fetch_reports, settings.compare_every) => {}
             () = upgrade::run(&node, &replica, fetch_reports, settings.cluster_version_limit) => {}
@@ -132,6 +132,8 @@ pub(crate) async fn run_simulated(
     let mut leadership = node.leadership();
     // Neither images nor Postgres are simulated there.
     let check_leaving: CheckLeaving = Arc::new(|_| Box::pin(async { Ok(None) }));
+    // All simulated controllers run this release, so none is reported as outdated.
+    let fetch_reports: FetchReports = Arc::new(|| Box::pin(async { Vec::new() }));
     let held_up = watch::Sender::default();
     while leadership.wait_for(|leadership| leadership.is_me).await.is_ok() {
         let term = leadership.borrow().term;
@@ -148,7 +150,7 @@ pub(crate) async fn run_simulated(
             () = migrations::run(&node, &replica) => return,
             () = watch_hosts => {}
             () = tenants::run(&node, &replica) => return,
-            () = replicas::run(&node, &replica, &check_leaving, &held_up) => return,
+            () = replicas::run(&node, &replica, &fetch_reports, &check_leaving, &held_up) => return,
             () = deadlines::run(&node, &replica, deadline_percent) => {}
         }
     }

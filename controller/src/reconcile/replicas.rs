@@ -1,18 +1,19 @@
 //! Carries out the membership changes that operators requested.
 //!
 //! ```text
-//!   to join:   not a member --> learner --(has the log)--> voter
+//!   to join:   not a member --> learner --(has the log, and supports the cluster version)--> voter
 //!   to leave:  voter --(others have what it has, and go on without it)--> no member
 //! ```
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rempart_model::ReplicaIntent;
+use rempart_model::{ClusterVersion, ReplicaIntent};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{CheckLeaving, RemovalBlockers};
+use super::upgrade::outdated_controllers;
+use super::{CheckLeaving, FetchReports, RemovalBlockers};
 use crate::raft::{ChangeError, Node};
 use crate::replica::Replica;
 
@@ -27,6 +28,7 @@ const LOST_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) async fn run(
     node: &Node,
     replica: &Replica,
+    fetch_reports: &FetchReports,
     check_leaving: &CheckLeaving,
     held_up: &watch::Sender<RemovalBlockers>,
 ) {
@@ -39,7 +41,9 @@ pub(super) async fn run(
         let state = states.borrow_and_update().clone();
         let mut is_waiting = false;
         for (&id, intent) in state.core().replicas.iter() {
-            let step = step(node, id, intent, &mut leaving, check_leaving).await;
+            let step =
+                step(node, id, intent, state.core().version, &mut leaving, fetch_reports, check_leaving)
+                    .await;
             held_up.send_if_modified(|held_up| match &step {
                 Ok(MembershipStep::HeldUp(why)) => held_up.insert(id, why.clone()).as_ref() != Some(why),
                 _ => held_up.remove(&id).is_some(),
@@ -78,7 +82,9 @@ async fn step(
     node: &Node,
     id: u64,
     intent: &ReplicaIntent,
+    version: ClusterVersion,
     leaving: &mut BTreeMap<u64, LeavingController>,
+    fetch_reports: &FetchReports,
     check_leaving: &CheckLeaving,
 ) -> Result<MembershipStep, ChangeError> {
     let members = node.members().borrow().clone();
@@ -93,7 +99,13 @@ async fn step(
         {
             node.drop_learner(id).await?;
         }
-        ReplicaIntent::Join { .. } if node.has_caught_up(id) => node.promote(id).await?,
+        ReplicaIntent::Join { .. } if node.has_caught_up(id) => {
+            // An older release stores the whole log, and stops only when it applies the upgrade. As a voter, it would then count
+            // against the quorum.
+            if !outdated_controllers(version, fetch_reports().await).contains(&id) {
+                node.promote(id).await?;
+            }
+        }
         ReplicaIntent::Join { .. } => {}
         ReplicaIntent::Leave if !is_member => return Ok(MembershipStep::Done),
         ReplicaIntent::Leave => {

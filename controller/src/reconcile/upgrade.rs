@@ -52,7 +52,7 @@ pub(super) async fn run(node: &Node, replica: &Replica, fetch_reports: &FetchRep
 }
 
 /// Returns the controllers that have not reported support for `version`.
-fn outdated_controllers(
+pub(super) fn outdated_controllers(
     version: ClusterVersion,
     reports: Vec<(u64, Option<rempart_api::cluster::ReplicaReport>)>,
 ) -> Vec<u64> {

@@ -7,7 +7,7 @@ use rempart_api::Timestamp;
 use rempart_api::cluster::{
     Replica, ReplicaList, ReplicaReport, ReplicaRole, ReplicaSpec, ReplicaStatus, StateDigest,
 };
-use rempart_model::{ReplicaIntent, State};
+use rempart_model::{ClusterVersion, ReplicaIntent, State};
 use tokio::time::timeout;
 
 use super::REPORT_TIMEOUT;
@@ -25,7 +25,8 @@ impl Service {
         let items = self.fetch_reports(state).await.into_iter().map(|(id, address, own)| {
             let intent = state.core().replicas.get(&id);
             let role = role(id, status.leader, voters.contains(&id), intent);
-            let waiting_for = self.waiting_for(id, &address, role, &status, own.as_ref());
+            let waiting_for =
+                self.waiting_for(id, &address, role, &status, own.as_ref(), state.core().version);
             Replica {
                 id,
                 spec: ReplicaSpec { address },
@@ -76,6 +77,7 @@ impl Service {
         role: ReplicaRole,
         status: &Status,
         own: Option<&ReplicaReport>,
+        version: ClusterVersion,
     ) -> Option<String> {
         match role {
             ReplicaRole::Voter if own.is_some_and(|own| own.last_log_index.is_none()) => {
@@ -94,9 +96,14 @@ impl Service {
             }
             ReplicaRole::Leader | ReplicaRole::Voter => None,
             ReplicaRole::Joining if own.is_none() => Some(format!(
-                "it to start at {address} with the identity of controller {id}; if it runs elsewhere, add it again with the \
-                 correct address"
+                "it to start at {address} with the identity of controller {id} and a release that supports cluster version \
+                 {version}; if it runs elsewhere, add it again with the correct address"
             )),
+            ReplicaRole::Joining if own.is_some_and(|own| own.newest_cluster_version < version.0) => {
+                Some(format!(
+                    "it to support cluster version {version}: upgrade it, or remove its setting cluster-version-limit"
+                ))
+            }
             ReplicaRole::Joining => {
                 let matched = status.matched_index.get(&id).copied().flatten().unwrap_or(0);
                 let all = status.committed_index.unwrap_or(0);
