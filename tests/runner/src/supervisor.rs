@@ -5,9 +5,9 @@
 //! nothing else.
 
 use std::ffi::OsString;
+use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 use std::{fs, io, thread};
 
@@ -17,6 +17,8 @@ use rustix::process::{
     Pid, PidfdFlags, Signal, WaitOptions, getpid, kill_process, pidfd_open, pidfd_send_signal,
     set_child_subreaper, wait,
 };
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::oneshot;
 
 /// Returns the command that supervises the program and arguments which the caller appends.
 ///
@@ -34,9 +36,22 @@ pub(crate) fn command(time_limit: Duration) -> Command {
 pub(crate) fn supervise(time_limit: Duration, test: &[OsString]) -> anyhow::Result<bool> {
     let (program, arguments) = test.split_first().context("there is no program to supervise")?;
     set_child_subreaper(Some(getpid()))?;
-    let child = Command::new(program).args(arguments).stdin(Stdio::null()).spawn();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let reason_to_kill = {
+        let _context = runtime.enter();
+        watch_for_reason_to_kill(time_limit)?
+    };
+    // In a process group of its own, the test cannot signal the supervisor by accident.
+    let child = Command::new(program).args(arguments).stdin(Stdio::null()).process_group(0).spawn();
     let test_pid = Pid::from_child(&child.with_context(|| format!("starting {}", program.display()))?);
-    kill_when_overdue_or_abandoned(test_pid, time_limit)?;
+    // Unlike the id, this handle cannot pass to another process once the test has been reaped.
+    let test_handle = pidfd_open(test_pid, PidfdFlags::empty())?;
+    thread::spawn(move || {
+        let reason = runtime.block_on(reason_to_kill);
+        // The test must end even if it has filled the disk that holds its output.
+        let _ = writeln!(io::stderr(), "Killing the test, because {reason}.");
+        pidfd_send_signal(test_handle, Signal::KILL)
+    });
 
     // Orphans are reaped as they end, because a test may be waiting for one to disappear.
     let status = loop {
@@ -52,19 +67,22 @@ pub(crate) fn supervise(time_limit: Duration, test: &[OsString]) -> anyhow::Resu
     Ok(status.exit_status() == Some(0))
 }
 
-/// Starts the threads that kill the test at its time limit, or when the runner has ended.
-fn kill_when_overdue_or_abandoned(test: Pid, time_limit: Duration) -> io::Result<()> {
-    // Unlike the id, this handle cannot pass to another process once the test has been reaped.
-    let test = pidfd_open(test, PidfdFlags::empty())?;
-    let (sender, runner_ended) = mpsc::channel();
+/// Returns a future that yields the reason to kill the test. The signals that would end this process are caught from now on.
+fn watch_for_reason_to_kill(time_limit: Duration) -> io::Result<impl Future<Output = String>> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut hang_up = signal(SignalKind::hangup())?;
+    let (sender, input_closed) = oneshot::channel();
     thread::spawn(move || sender.send(io::copy(&mut io::stdin(), &mut io::sink())));
-    thread::spawn(move || {
-        if matches!(runner_ended.recv_timeout(time_limit), Err(RecvTimeoutError::Timeout)) {
-            eprintln!("The test was killed at its time limit of {} s.", time_limit.as_secs());
+    Ok(async move {
+        tokio::select! {
+            () = tokio::time::sleep(time_limit) => format!("it has reached its time limit of {} s", time_limit.as_secs()),
+            _ = input_closed => "the runner has ended".to_owned(),
+            _ = terminate.recv() => "of SIGTERM".to_owned(),
+            _ = interrupt.recv() => "of SIGINT".to_owned(),
+            _ = hang_up.recv() => "of SIGHUP".to_owned(),
         }
-        pidfd_send_signal(test, Signal::KILL)
-    });
-    Ok(())
+    })
 }
 
 /// Kills this process's children until none is left. Their own children take their place as they die.

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)] // a test: what cannot be unwrapped fails it
 
+use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -17,6 +18,8 @@ const HANG: &str = "tail -f /dev/null >/dev/null";
 fn supervise(seconds: &str, then: &str) -> (Child, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_rempart-test-runner"));
     command.args(["--supervise", seconds, "--", "sh", "-c", &format!("{DAEMON}; {then}")]);
+    // Its messages meet a full disk.
+    command.stderr(File::options().write(true).open("/dev/full").unwrap());
     let mut supervisor = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut processes = String::new();
     BufReader::new(supervisor.stdout.take().unwrap()).read_line(&mut processes).unwrap();
@@ -29,8 +32,14 @@ fn count_running(processes: &str) -> usize {
 }
 
 #[test]
-fn daemons_end_with_a_test_that_exits_or_reaches_its_time_limit() {
-    for (seconds, then, succeeds) in [("600", "true", true), ("600", "false", false), ("3", HANG, false)] {
+fn daemons_end_with_a_test_that_exits_is_signalled_or_reaches_its_time_limit() {
+    for (seconds, then, succeeds) in [
+        ("600", "true", true),
+        ("600", "false", false),
+        ("600", "kill 0", false),
+        ("600", &format!("kill $PPID; {HANG}"), false),
+        ("3", HANG, false),
+    ] {
         let (mut supervisor, processes) = supervise(seconds, then);
         let _kept_open = supervisor.stdin.take();
         assert_eq!(supervisor.wait().unwrap().success(), succeeds, "{then}");
