@@ -239,8 +239,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_of_release_cbd8cd2c_keeps_its_history_when_a_sample_is_added() {
-        let released = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/released/cbd8cd2c/files");
+    fn a_file_of_each_release_keeps_its_history_when_a_sample_is_added() {
+        check_file_of_release("cbd8cd2c");
+        check_file_of_release("de0ae4b2");
+    }
+
+    fn check_file_of_release(release: &str) {
+        let released = format!("{}/../tests/released/{release}/files", env!("CARGO_MANIFEST_DIR"));
         let read = |name: &str| std::fs::read(format!("{released}/{name}")).unwrap();
         let shown: [MetricsHistory; 4] = serde_json::from_slice(&read("metrics-history.json")).unwrap();
         let end_of = |history: &MetricsHistory| history.to.unix_ms().unsigned_abs() / 1000;

@@ -123,10 +123,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_policy_file_of_release_cbd8cd2c_is_read() {
-        let file =
-            concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/released/cbd8cd2c/files/network-policy.json");
-        let servers = ["192.0.2.1".parse().unwrap()].into();
-        assert_eq!(load(Path::new(file)), HostPolicy { servers, ..HostPolicy::default() });
+    fn the_policy_file_of_each_release_is_read_whole() {
+        for release in ["cbd8cd2c", "de0ae4b2"] {
+            let file = format!(
+                "{}/../tests/released/{release}/files/network-policy.json",
+                env!("CARGO_MANIFEST_DIR")
+            );
+            let released: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+            assert_eq!(serde_json::json!(load(Path::new(&file))), released);
+        }
     }
 }

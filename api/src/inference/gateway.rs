@@ -128,16 +128,18 @@ impl GatewayDocument {
 mod tests {
     use super::*;
 
-    /// Today's gateway must understand the agents of that release, and its images must understand today's.
+    /// Today's gateway must understand the agents of each release, and their images must understand today's.
     #[test]
-    fn the_configuration_of_release_cbd8cd2c_is_read_and_written_alike() {
-        let file = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../tests/released/cbd8cd2c/files/gateway-configuration.json"
-        );
-        let released: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
-        let document = GatewayDocument::parse(&released.to_string()).unwrap();
-        assert!(document.configuration.tls.is_some());
-        assert_eq!(document.to_json(), released);
+    fn the_configuration_of_each_release_is_read_and_written_alike() {
+        for release in ["cbd8cd2c", "de0ae4b2"] {
+            let file = format!(
+                "{}/../tests/released/{release}/files/gateway-configuration.json",
+                env!("CARGO_MANIFEST_DIR")
+            );
+            let released: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+            let document = GatewayDocument::parse(&released.to_string()).unwrap();
+            assert!(document.configuration.tls.is_some());
+            assert_eq!(document.to_json(), released);
+        }
     }
 }

@@ -2,9 +2,10 @@
 
 use rempart_api::fleet_network::SMTP;
 use rempart_api::{Kind, Urn};
+use rempart_tests::{Cluster, Layout, tenant_command};
 use serde_json::{Value, json};
 
-use crate::terraform::client::{Fixture, fixture};
+use crate::terraform::client::{Fixture, Provider, fixture, object};
 
 /// Sends a request as a program with this `User-Agent`, and returns the response.
 async fn send(
@@ -40,4 +41,50 @@ async fn only_a_client_that_knows_a_quota_item_clears_it() {
             "{agent}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_at_an_older_version_gets_no_field_that_it_would_drop() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let layout = Layout::new(&dir.path().join("c"), 1).expect("ports");
+    let limit = [("REMPART_CLUSTER_VERSION_LIMIT", "4")];
+    let cluster = Cluster::start_layout(layout, &limit).await.expect("a cluster");
+    cluster.wait_for_version(4).await;
+    let (token, operator) = (
+        cluster.layout.token("operator").expect("a token"),
+        cluster.client(1, "operator").expect("a client"),
+    );
+    let sku = |name: &str, spec: Value| json!({ "metadata": { "kind": "sku", "tenant": "public", "name": name }, "spec": spec });
+    let gpu = json!({ "model": "l40s", "count": 1 });
+    let file = json!([
+        sku("plain", json!({ "vCPU": 1, "ram": 1 })),
+        sku("gpu", json!({ "vCPU": 1, "ram": 1, "gpu": gpu }))
+    ]);
+    std::fs::write(dir.path().join("skus.json"), file.to_string()).expect("written");
+    for options in ["", "--dry-run", "--atomic"] {
+        let mut apply = tenant_command(&cluster, dir.path(), &format!("apply -f skus.json {options}"));
+        let output = apply.env("REMPART_TOKEN", &token).output().expect("it runs");
+        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(
+            !output.status.success() && said.contains("spec.gpu needs cluster version 5"),
+            "{options}: {said}"
+        );
+    }
+    let config = json!({ "server": cluster.layout.url(1), "token": token, "tenant": "public" });
+    let mut provider = Provider::start(dir.path(), config).await;
+    let (kind, config) =
+        ("rempart_instance_sku", object(json!({ "name": "gpu", "vcpu": 1, "ram": 1, "gpu": gpu })));
+    let refusals = match provider.plan(kind, None, &config).await {
+        Ok((planned, _)) => provider.apply_with(kind, None, Some(planned), &config).await.1,
+        Err(refusals) => refusals,
+    };
+    assert!(format!("{refusals:?}").contains("needs cluster version 5"), "{refusals:?}");
+    for name in ["plain", "gpu"] {
+        let found = operator.get(&Urn::in_tenant(Kind::InstanceSku, "public", name)).await;
+        assert_eq!(found.err().and_then(|error| error.status()), Some(404), "{name}");
+    }
+
+    // The cluster still gets the additions that it knows.
+    let host = json!({ "spec": { "zone": "a", "cpuModel": "EPYC-Rome" } });
+    operator.refusing_dropped_fields().put(&Urn::global(Kind::Host, "h"), &host).await.expect("accepted");
 }

@@ -114,13 +114,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_history_of_release_cbd8cd2c_is_read() {
-        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/released/cbd8cd2c/files");
-        let history = AddressHistory::load(Path::new(directory), "a later boot");
-        assert!(history.since_boot().is_empty());
-        assert!(
-            !history.uses.is_empty() && history.uses.values().all(|last| last.is_reported),
-            "{history:?}"
-        );
+    fn the_history_of_each_release_is_read() {
+        for release in ["cbd8cd2c", "de0ae4b2"] {
+            let directory = format!("{}/../tests/released/{release}/files", env!("CARGO_MANIFEST_DIR"));
+            let history = AddressHistory::load(Path::new(&directory), "a later boot");
+            assert!(history.since_boot().is_empty());
+            assert!(
+                !history.uses.is_empty() && history.uses.values().all(|last| last.is_reported),
+                "{history:?}"
+            );
+        }
     }
 }
