@@ -327,8 +327,11 @@ impl State {
             instance.pending.is_none() || placed && !instance.power.on && !object.is_deleting(),
             "{urn}: a pending change does not wait for a stop"
         );
+        // A restore never stops a guest, although that may have been started without the volume since the backup.
         assert!(
-            !instance.is_meant_to_run() || self.incomplete_volumes(object).next().is_none(),
+            !instance.is_meant_to_run()
+                || self.core.restored.is_some()
+                || self.incomplete_volumes(object).next().is_none(),
             "{urn}: is meant to run with an incomplete volume"
         );
         let Some(hardware) = instance.hardware.as_ref().filter(|_| placed) else { return };

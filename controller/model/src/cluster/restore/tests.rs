@@ -411,3 +411,17 @@ fn tokens_from_before_the_restore_are_invalid() {
     refused(world.apply(join(6)), "before this installation was restored");
     assert_eq!(world.apply(join(8)), Ok(Answer::Accepted));
 }
+
+#[test]
+fn guest_that_was_started_without_its_incomplete_volume_keeps_running() {
+    let mut world = World::for_workflows();
+    world.await_upload("boot");
+    world.created(&instance("vm"), instance_spec("boot"));
+    world.converge();
+    let mut world = restored(world);
+    let running = InventoryItem { running: true, ..inventory_item(&world, &instance("vm")) };
+    let items = vec![running, inventory_item(&world, &volume("boot"))];
+    compared(&mut world, "h1", items);
+    assert!(matches!(&world.get(&instance("vm")).detail, Detail::Instance(detail) if detail.power.on));
+    assert!(world.get(&volume("boot")).is_incomplete());
+}

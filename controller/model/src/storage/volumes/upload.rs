@@ -6,7 +6,8 @@
 //!       └──────────── any checkpoint ──── mismatch <─────┘
 //! ```
 //!
-//! Invariants: only the host's report completes a volume; no instance with an incomplete volume is meant to run.
+//! Invariants: only the host's report completes a volume; no request starts an instance with an incomplete volume. A restored control
+//! plane can find such a guest running; its agent then keeps the volume from it.
 
 use rempart_api::storage::BlockStorageSpec;
 use rempart_api::upload::{UPLOAD, UploadCheckpoint, UploadState};
