@@ -143,8 +143,7 @@ fn run_suite(
     let soak =
         part.filter(|_| is_whole).map(|part| SoakRun::start(seeds).map(|run| (part, run))).transpose()?;
     let save = |rotation: &Rotation, part: &str| -> anyhow::Result<()> {
-        let rows = rotation.merge(part, &Table::read(rotation::PATH)?, &suites.part_names())?;
-        Table::write_rows(rotation::PATH, &rows)
+        Table::update(rotation::PATH, |table| rotation.merge(part, table, &suites.part_names()))
     };
     if let Some((part, run)) = &soak {
         // A part that is killed, for example for lack of memory, must not stay next for ever.
@@ -174,7 +173,7 @@ fn run_suite(
     println!("The time of each test is in {}", times.display());
     if arguments.record_times {
         let count = suites.budget.record(&results, &arguments.prefixes);
-        Table::write_rows(budget::PATH, &suites.budget.rows())?;
+        Table::update(budget::PATH, |_| Ok(suites.budget.rows()))?;
         println!(
             "Updated {count} rows of {}; a row needs all of its tests to run and pass. Check the sum with: make check ONLY=tidy::",
             budget::PATH
