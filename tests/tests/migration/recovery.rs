@@ -139,8 +139,10 @@ async fn check_copy(scenario: &Scenario, urn: &Urn, records: usize) {
     let copy = guest_of(scenario, urn).await;
     until("the copy to boot", WAIT_TIMEOUT, || copy.boots() > 0).await;
     copy.command("echo disks-$(cat /sys/block/vd*/ro | grep -c 0)", "disks-2").await;
-    let sums = copy.command(&checksum_command(records), "").await;
-    assert_eq!(sums.trim(), format!("{} -", checksum_of_records(records)));
+    // A copy generates a host key in the background, and prints it on the same console.
+    let output = copy.command(&checksum_command(records), "").await;
+    let sums: Vec<&str> = output.lines().map(str::trim).filter(|line| line.ends_with(" -")).collect();
+    assert_eq!(sums, [format!("{} -", checksum_of_records(records))], "{output}");
     let further = copy.command(&checksum_command(records + 1), "").await;
     assert!(!further.contains(&checksum_of_records(records + 1)), "{urn} has later records");
     // The next copy is in the same anti-affinity group, and needs this host.
