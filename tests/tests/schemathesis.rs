@@ -15,6 +15,8 @@ const CONFIG: &str = r#"
 "path.workspace" = "w"
 "path.network" = "n"
 "path.instance" = "web"
+# A month must have begun.
+"path.month" = "current"
 # Opaque, and a grammar of its own: tests/tests/api.rs and docs/reference/lists.md.
 "query.skipToken" = ""
 "query.labels" = "env=prod"
@@ -22,6 +24,16 @@ const CONFIG: &str = r#"
 [checks]
 positive_data_acceptance.expected-statuses = ["2xx", "401", "403", "404", "409", "412", "422"]
 negative_data_rejection.expected-statuses = ["400", "401", "403", "404", "405", "406", "409", "412", "413", "415", "422", "428"]
+
+# These operations also answer 400 to requests that break a rule which their schemas do not state:
+#   workflows           dryRun and plan exclude each other, and a write's path must be that of a resource
+#   events, moves       the grammar of references and of host names
+#   network, onboarding integers must fit their types, and have no decimal point
+#   tenants, quotas     unknown items of extendedQuota must be integers too
+#   session, assistant  a sign-in must be in progress; MCP's own protocol, which also answers 406
+[[operations]]
+include-path-regex = '^/session/(callback|sign-in/)|/rempart\.(workflow|events|assistant)/|/(moves|v1/network|onboarding)$|/rempart\.tenancy/.*(tenants|quotas)/\{name\}$'
+checks.positive_data_acceptance.expected-statuses = ["2xx", "400", "401", "403", "404", "406", "409", "412", "422"]
 "#;
 
 #[tokio::test]

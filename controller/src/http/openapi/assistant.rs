@@ -19,7 +19,8 @@ pub(super) fn add(paths: &mut Map<String, Value>) {
             parameter("changes", "`allowed` lets the assistant plan changes and apply its plans"),
         ],
         "requestBody": { "required": true, "content": { "application/json": { "schema": message } } },
-        "responses": responses(&[("200", "The MCP response", None), ("202", "The notification was accepted", None)]),
+        "responses": responses(&[("200", "The MCP response", None), ("202", "The notification was accepted", None),
+            ("4XX", "A problem document, or the refusal of the MCP transport in plain text", None)]),
     });
     paths.insert(PATH.to_owned(), json!({ "post": operation }));
 }

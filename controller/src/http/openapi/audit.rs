@@ -19,7 +19,7 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
         let answers = responses(&[("200", "The current state", Some(schema.to_owned()))]);
         json!({ "operationId": name, "tags": [tag], "summary": summary, "parameters": parameters, "responses": answers })
     };
-    let index = json!({ "type": "integer", "minimum": 0, "maximum": (1_u64 << 53) - 1 });
+    let index = json!({ "type": "integer", "minimum": 0, "maximum": u64::MAX });
     let from = json!([query_parameter("from", index, "The log index before which entries are left out")]);
     for (path, tenant_path, verb, noun, schema, summary) in [
         (
@@ -60,11 +60,7 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
             json!({ "type": "integer", "minimum": 1, "maximum": 10_000 }),
             "Maximum number of entries"
         ),
-        query_parameter(
-            "skipToken",
-            json!({ "type": "string", "pattern": "^[0-9]{1,15}-[0-9]{1,9}$" }),
-            "The token of the previous page"
-        ),
+        query_parameter("skipToken", json!({ "type": "string" }), "The token of the previous page"),
     ]);
     let summary = "List the requests for a workspace's resources, newest first";
     let list = get("listActivityLogs", activity::PROVIDER, summary, "ActivityLogList", paging);

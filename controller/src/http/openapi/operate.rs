@@ -40,7 +40,7 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
     let asked = json!([
         query_parameter(
             "before",
-            json!({ "type": "integer", "minimum": 0, "maximum": (1_u64 << 53) - 1 }),
+            json!({ "type": "integer", "minimum": 0, "maximum": u64::MAX }),
             "The `before` value of the previous page"
         ),
         query_parameter(
@@ -56,8 +56,8 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
         ),
         query_parameter(
             "limit",
-            json!({ "type": "integer", "minimum": 1, "maximum": 1000 }),
-            "Maximum number of entries; exceeded to include all entries of the last batch"
+            json!({ "type": "integer", "minimum": 0, "maximum": u32::MAX }),
+            "Maximum number of entries, clamped to the range from 1 to 1000; exceeded to include all entries of the last batch"
         ),
     ]);
     let summary = "List the audit trail, newest first (operators)";
