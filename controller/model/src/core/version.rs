@@ -249,6 +249,9 @@ impl ClusterVersion {
     /// The first version that tells a tenant to wait for a copy that cannot be attached yet.
     pub const WITH_UNFINISHED_COPIES: ClusterVersion = ClusterVersion(6);
 
+    /// The first version at which a change of a NIC's secondary addresses cannot move the router of a running guest.
+    pub(crate) const WITH_STABLE_ROUTERS: ClusterVersion = ClusterVersion(7);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {

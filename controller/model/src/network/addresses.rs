@@ -120,25 +120,59 @@ impl Tx {
         let detail = NicDetail { subnet, addresses: assigned, mac, mac_requested, health, provider_network };
         // On a provider network, the NIC follows the guest's configuration, and not the other way round.
         if let Some(before) = before.as_ref().filter(|_| provider.is_none()) {
-            self.check_leases(object, before, &detail)?;
+            self.check_leases(object, &blocks, before, &detail)?;
         }
         object.detail = Detail::Nic(Box::new(detail));
         Ok(())
     }
 
-    /// Refuses to change the leased addresses of a running guest, which would keep the old ones and be cut off until it renews.
-    fn check_leases(&self, nic: &Object, old: &NicDetail, new: &NicDetail) -> Result<(), Refusal> {
+    /// Refuses to change the leased addresses or the router of a running guest, which would keep the old ones and be cut off until it
+    /// renews.
+    fn check_leases(
+        &self,
+        nic: &Object,
+        blocks: &[CidrBlock],
+        old: &NicDetail,
+        new: &NicDetail,
+    ) -> Result<(), Refusal> {
+        let Some(instance) = self.state.referrers(&nic.urn).find(|user| is_on(user)) else { return Ok(()) };
         let leased = |detail: &NicDetail| detail.dhcp_addresses().collect::<BTreeSet<_>>();
-        if self.state.core.version < ClusterVersion::WITH_STABLE_LEASES || leased(old) == leased(new) {
+        let router = |detail: &NicDetail| self.router_with(instance, &nic.urn, detail, blocks);
+        let version = self.state.core.version;
+        let changes_lease = version >= ClusterVersion::WITH_STABLE_LEASES && leased(old) != leased(new);
+        let changes_router = version >= ClusterVersion::WITH_STABLE_ROUTERS && router(old) != router(new);
+        if !changes_lease && !changes_router {
             return Ok(());
         }
-        let Some(instance) = self.state.referrers(&nic.urn).find(|user| is_on(user)) else { return Ok(()) };
         let why = message!(
             "nic.address-change-while-running",
             "instance {} is running and would keep its old addresses; stop it, change the addresses, then start it",
             instance.urn.name()
         );
         Err(Refusal::conflict_at("/spec/addresses", why))
+    }
+
+    /// Returns the IPv4 router that DHCP gives a guest if its NIC `nic` has this `detail`: the lowest address of the subnet's `blocks`
+    /// that the guest does not have itself. The agent applies the same rule.
+    fn router_with(
+        &self,
+        instance: &Object,
+        nic: &Urn,
+        detail: &NicDetail,
+        blocks: &[CidrBlock],
+    ) -> Option<IpAddr> {
+        let mut own: BTreeSet<IpAddr> = detail.addresses.iter().copied().collect();
+        for other in self.state.linked(instance, Kind::Nic).filter(|other| other.urn != *nic) {
+            if let Detail::Nic(other) = &other.detail
+                && other.subnet == detail.subnet
+            {
+                own.extend(&other.addresses);
+            }
+        }
+        let block = blocks.iter().find(|block| block.version == IpVersion::V4)?;
+        (block.first + 1..block.last())
+            .map(|number| address_of(IpVersion::V4, number))
+            .find(|address| !own.contains(address))
     }
 
     /// Returns the lowest free address that is not otherwise assigned to this NIC.

@@ -350,6 +350,22 @@ fn the_leased_addresses_of_a_running_guest_cannot_change() {
     world.updated(&nic, nic_spec(&["10.0.1.6"]));
 }
 
+#[test]
+fn secondary_addresses_cannot_move_the_router_of_a_running_guest() {
+    let mut world = open_world();
+    let nic = in_workspace(Kind::Nic, "one");
+    world.updated(&nic, nic_spec(&["10.0.1.6"]));
+    let nic = in_workspace(Kind::Nic, "two");
+    world.updated(&nic, nic_spec(&["10.0.1.1", "10.0.1.2"]));
+    world.upgrade(7);
+    // Its router is 10.0.1.3.
+    for addresses in [&["10.0.1.1"][..], &["10.0.1.1", "10.0.1.2", "10.0.1.3"]] {
+        refused(world.put(&nic, nic_spec(addresses)), RefusalClass::Conflict, "instance two is running");
+    }
+    world.updated(&nic, nic_spec(&["10.0.1.1", "10.0.1.2", "10.0.1.4"]));
+    world.updated(&nic, nic_spec(&["10.0.1.1", "10.0.1.2"]));
+}
+
 /// Gives `two` a second NIC with a public address, in a network of its own with this /24, and restarts it.
 fn with_second_nic(prefix: &str) -> World {
     let mut world = open_world();
