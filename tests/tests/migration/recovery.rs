@@ -24,6 +24,9 @@ async fn backup_follows_its_guest_instead_of_holding_the_migration_up() {
     let (records, away) = (scenario.records, scenario.fixture.dir.path().join("away"));
     std::fs::rename(target.path(), &away).expect("the target is gone");
     rempart(&scenario.fixture, &format!("backup create late --instance {NAME} --no-wait"));
+    let backup = scenario.fixture.in_workspace(Kind::Backup, "late");
+    // The guest writes further records during the migration, which must come after the snapshot.
+    scenario.fixture.wait_for_status(&backup, "to be taken", |status| status["takenAt"].is_string()).await;
     scenario.migrate(json!({})).await;
     scenario.fixture.log_progress("the guest has moved although its backup fails");
 
@@ -38,7 +41,6 @@ async fn backup_follows_its_guest_instead_of_holding_the_migration_up() {
     let fixture = &scenario.fixture;
     let log = fixture.hosts[source].daemon.as_ref().expect("it runs").log();
     assert!(log.contains("a backup starts again"));
-    let backup = fixture.in_workspace(Kind::Backup, "late");
     fixture.wait_for_status(&backup, "to be stored", |status| status["state"] == "active").await;
     rempart(fixture, "backup restore late late --no-network --timeout 120");
     check_copy(&scenario, &instance("late"), records).await;

@@ -169,6 +169,7 @@ const MAY_SLEEP: Exceptions = &[
     ),
     ("model-gateway/tests/gateway.py", "`until`: polls for a condition"),
     ("tests/released/make", "`wait_for`: polls until a command succeeds"),
+    ("tests/runner/src/supervisor.rs", "the time limit of a test"),
     ("demo/src/directory.rs", "polls until the children of a killed command release the lock"),
     ("demo/src/processes.rs", "polls until the signalled processes have exited"),
     ("lib/lab/src/wait.rs", "`until`: the one loop of the cross-crate tests"),
