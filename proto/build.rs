@@ -5,6 +5,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "agent/v1/agent.proto",
         "agent/v1/network.proto",
         "backup/v1/backup.proto",
+        "backup/v1/relay.proto",
         "blob/v1/blob.proto",
         "console/v1/console.proto",
         "enrol/v1/enrol.proto",

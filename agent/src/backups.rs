@@ -15,6 +15,7 @@
 
 mod full_reads;
 mod probe;
+mod relay;
 mod repositories;
 mod tasks;
 
@@ -115,7 +116,13 @@ impl Backups {
     pub async fn run(self, ledger: SharedLedger) {
         // An alert sees the first increase only if the counter was exported before.
         metrics::counter!("rempart_agent_backup_untracked_chunks_total").increment(0);
-        tokio::join!(self.serve(&ledger, false), self.serve(&ledger, true));
+        let relaying = async {
+            tokio::select! {
+                () = Box::pin(self.relay_forever()) => {}
+                () = self.stop.wait() => {}
+            }
+        };
+        tokio::join!(self.serve(&ledger, false), self.serve(&ledger, true), relaying);
     }
 
     /// Serves the tasks for either operators' targets or tenants' buckets.

@@ -59,7 +59,7 @@ pub fn run(arguments: &JoinArguments) -> anyhow::Result<String> {
     set("memory-mib", i64::try_from(memory)?.into());
     let tunnel = arguments.tunnel_address.unwrap_or(own);
     set("tunnel-address", tunnel.to_string().into());
-    provision::write_settings(settings_file, "rempart-agent join", &settings)
+    provision::write_settings(settings_file, "rempart-agent join", &settings, None)
         .context("writing the settings")?;
     provision::enable(UNIT).map_err(anyhow::Error::msg)?;
     // The agent repeats this check, and `rempart status` shows the result.

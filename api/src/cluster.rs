@@ -6,6 +6,8 @@
 //!   DELETE .../v1/replicas/ID         remove a controller permanently
 //!   POST   .../v1/replicas/ID/lead    transfer leadership
 //!   POST   .../v1/backup              take an encrypted backup: {"recipients": ["age1..."]}
+//!   POST   .../v1/target-backups      back up to every backup target now (see `recovery`)
+//!   POST   .../v1/recovery-kit        fetch the recovery kit (see `recovery`)
 //!   POST   .../v1/resume              make a restored cluster writable again: {"without": ["HOST"]}
 //!   GET    .../v1/status              health of the installation (see `installation`)
 //! ```

@@ -10,6 +10,7 @@ use crate::cluster::Replica;
 use crate::failover::FailoverCapacity;
 use crate::fleet::{HostResources, PoolStatus};
 use crate::message::MessageId;
+use crate::recovery::RecoveryStatus;
 
 /// A health summary of the installation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -41,6 +42,9 @@ pub struct Installation {
     /// The ability to absorb the loss of any one host; absent if no instance would be restarted automatically.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failover: Option<FailoverCapacity>,
+    /// The readiness for the loss of all controllers; absent before cluster version 7.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub recovery: Option<RecoveryStatus>,
 }
 
 /// The urgency of a finding.

@@ -57,6 +57,7 @@ pub mod portability;
 mod problem;
 pub mod protection;
 pub mod provider_network;
+pub mod recovery;
 mod reference;
 pub mod region;
 pub mod release;

@@ -24,7 +24,7 @@ mod notifications;
 
 pub use acme::AcmeOptions;
 pub use audit::LogServerOptions;
-pub use backup::{BackupArgs, BackupKey, RestoreArgs, VolumeKey};
+pub use backup::{BackupArgs, BackupKey, RecoverArgs, RestoreArgs, VolumeKey};
 pub use notifications::NotificationOptions;
 
 pub use identity::{
@@ -57,6 +57,9 @@ pub enum Command {
     Setup(SetupArgs),
     /// Add this server to a cluster as a controller, using a join token from one of its controllers.
     Join(JoinArgs),
+    /// Recover a cluster whose controllers are all lost, from its recovery kit. This server becomes its first controller: keys,
+    /// data, settings and service.
+    Recover(RecoverArgs),
     /// Create only the keys of a new cluster, in a directory.
     Init(InitArgs),
     /// Run a controller.
@@ -68,7 +71,7 @@ pub enum Command {
     /// Back up a stopped controller, after a majority of controllers is permanently lost. For a running controller, use `rempart
     /// cluster backup`.
     Backup(BackupArgs),
-    /// Restore a cluster from a backup, with this server as its first controller.
+    /// Write only the directories of a cluster's first controller, from a backup or a recovery kit; or check that this is possible.
     Restore(RestoreArgs),
     /// Print the private key of a workspace's volume backups, for `rempart-restore`. Works without a cluster.
     VolumeKey(VolumeKey),

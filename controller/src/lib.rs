@@ -27,6 +27,7 @@ pub mod pki;
 pub mod raft;
 pub mod rate_limit;
 pub mod reconcile;
+pub mod recovery;
 pub mod replica;
 pub mod service;
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! `rempart-controller`.
 
+mod restoring;
 mod setup;
 
 use std::fs;
@@ -13,8 +14,8 @@ use anyhow::{Context as _, bail};
 use clap::CommandFactory as _;
 use rempart_controller::auth::TokenAudience;
 use rempart_controller::config::{
-    BackupArgs, BackupKey, Cli, Command, InitArgs, JoinArgs, JoinTokenOptions, PROGRAM, RestoreArgs,
-    TokenArgs, TokenKind, VolumeKey,
+    BackupArgs, BackupKey, Cli, Command, InitArgs, JoinArgs, JoinTokenOptions, PROGRAM, TokenArgs, TokenKind,
+    VolumeKey,
 };
 use rempart_controller::pki::token::{JoinScope, mint};
 use rempart_controller::pki::{self, ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME};
@@ -90,14 +91,15 @@ fn command(cli: Cli, sources: &Sources) -> anyhow::Result<()> {
         Command::Token(arguments) => token(&arguments),
         Command::BackupKey(arguments) => backup_key(&arguments),
         Command::Backup(arguments) => backup(arguments),
-        Command::Restore(arguments) => restore(arguments),
+        Command::Recover(arguments) => setup::recover(&arguments),
+        Command::Restore(arguments) => restoring::restore(arguments),
         Command::VolumeKey(arguments) => volume_key(&arguments),
         Command::Run(settings) => {
             settings.check().map_err(|fault| invalid(sources, fault))?;
             log::init(&settings.log, LOG_FILTER);
             files::raise_limit();
             let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-            runtime.block_on(rempart_controller::run(*settings))
+            runtime.block_on(rempart_controller::run(*settings, sources.explicit.clone()))
         }
     }
 }
@@ -191,48 +193,6 @@ fn describe_backup(head: &backup::BackupHeader, resources: u64, audit: u64) -> S
         "backup {backup_id} of cluster {cluster_id} (region {region}), taken {taken_at} by version {version}: entries up to \
          {applied_index}{term}, {resources} resources, {audit} audit records"
     )
-}
-
-fn restore(arguments: RestoreArgs) -> anyhow::Result<()> {
-    let RestoreArgs { backup, identity, root_key, cluster_dir, data_dir, replica_id, address, .. } =
-        arguments;
-    let RestoreArgs { incarnation, database_url, postgres_user, check, .. } = arguments;
-    let settings = backup::restore::RestoreSettings {
-        backup,
-        identity,
-        root_key,
-        cluster_dir,
-        data_dir,
-        replica_id,
-        address,
-        incarnation,
-        database_url,
-        postgres_user,
-    };
-    let data_dir = settings.data_dir.clone();
-    let verified = backup::restore::verify(settings)?;
-    let (head, end) = (&verified.header, &verified.trailer);
-    print_line(&describe_backup(head, end.resources, end.audit))?;
-    let missing: Vec<_> =
-        verified.blobs.iter().filter(|name| !data_dir.join("blobs").join(name).exists()).collect();
-    for name in &missing {
-        print_line(&format!("image file to copy to {}: {name}", data_dir.join("blobs").display()))?;
-    }
-    if check {
-        if !missing.is_empty() && !data_dir.join("blobs").is_dir() {
-            print_line("the restore creates that directory; to copy the files earlier, create it yourself")?;
-        }
-        return print_line(
-            "the backup is intact and can be restored with these options; nothing was written",
-        );
-    }
-    let incarnation = verified.incarnation;
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    runtime.block_on(verified.write())?;
-    print_line(&format!(
-        "restored as incarnation {incarnation}; run this controller with --replica-id {replica_id}. The cluster is read-only \
-         until its state has been compared with its hosts (rempart cluster status). All earlier tokens are now invalid"
-    ))
 }
 
 fn token(arguments: &TokenArgs) -> anyhow::Result<()> {

@@ -22,11 +22,11 @@ use self::services::Services;
 use self::serving::RunningController;
 use crate::config::RunArgs;
 
-/// Runs a controller until SIGTERM or SIGINT, or until it cannot go on.
+/// Runs a controller until SIGTERM or SIGINT, or until it cannot go on. Its backups include `explicit_settings`.
 ///
 /// # Errors
 /// The failure that prevented startup or stopped the controller.
-pub async fn run(settings: RunArgs) -> anyhow::Result<()> {
+pub async fn run(settings: RunArgs, explicit_settings: toml::Table) -> anyhow::Result<()> {
     // Installed first, so that a SIGTERM during startup is handled too.
     let shutdown = signals::listen().context("installing signal handlers")?;
     let Some(OpenedCore { core, authenticator, listeners }) = Core::open(&settings, &shutdown).await? else {
@@ -34,7 +34,7 @@ pub async fn run(settings: RunArgs) -> anyhow::Result<()> {
         return Ok(());
     };
     let services = Services::assemble(&settings, &core, authenticator)?;
-    let mut serving = RunningController::start(&settings, core, services, listeners)?;
+    let mut serving = RunningController::start(&settings, explicit_settings, core, services, listeners)?;
     systemd::notify("READY=1");
     let ended = serving.ended(&shutdown).await;
     tracing::info!("stopping");

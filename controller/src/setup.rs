@@ -1,33 +1,37 @@
-//! `setup` and `join` on a server with the Debian package: keys, settings, service, and the operator's next steps.
+//! `setup`, `join` and `recover` on a server with the Debian package: keys, settings, service, and the operator's next steps.
 //!
 //! ```text
 //!   setup: check ── new keys ──────────┐
 //!   join:  check ── keys by a token ───┴─ settings ── service runs, and takes part ── guests here, too ── what is next
 //! ```
 //!
-//! Nothing is written until all checks have passed. Both commands can be repeated: they keep existing results and complete the rest.
+//! Nothing is written until all checks have passed. `setup` and `join` can be repeated: they keep existing results and complete the rest.
 
 mod next_steps;
 mod options;
+mod recover;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
-use std::os::unix::fs::{PermissionsExt as _, chown};
-use std::path::Path;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use clap::CommandFactory as _;
 use rempart_controller::config::{Cli, Command, JoinArgs, PROGRAM, RunArgs, ServerOptions, SetupArgs};
 use rempart_controller::pki::{self, ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME, RollbackGuard};
+use rempart_controller::recovery::RecoveryKit;
 use rempart_controller::store::embedded;
 use rempart_daemon::provision::{self, Preflight};
 use rempart_daemon::settings::{self, Invocation};
 use rempart_identity::file::{write_public, write_secret};
 use rempart_identity::{JoinToken, WebTls};
 use toml::{Table, Value};
+
+pub(super) use recover::recover;
 
 const CLUSTER_DIR: &str = "/etc/rempart/controller";
 /// The CA's certificate, for local API clients.
@@ -55,7 +59,8 @@ pub(super) fn setup(arguments: &SetupArgs) -> anyhow::Result<()> {
     start(&installed)?;
     next_steps::run_guests(&installed, &arguments.server)?;
     next_steps::set_up_operator(&installed, &arguments.tenant)?;
-    next_steps::print_join_tokens(&installed)
+    next_steps::print_join_tokens(&installed)?;
+    next_steps::print_kit_location(&kit_path(ClusterDir::new(&installed.cluster_dir).cluster()?.cluster_id))
 }
 
 /// `join` without `--dir`.
@@ -63,7 +68,10 @@ pub(super) fn join(arguments: &JoinArgs) -> anyhow::Result<()> {
     if let Some(installed) = installed()? {
         let already = format!("is already controller {} ({})", installed.replica_id, PROGRAM.default_file);
         if !next_steps::needs_host_join(&arguments.server) {
-            bail!("this server {already}");
+            bail!(
+                "this server {already}. If it was removed from its cluster, delete that file, {CLUSTER_DIR} and {DATA_DIR} before \
+                 it joins again"
+            );
         }
         super::print_line(&format!("This server {already}, but does not run instances yet."))?;
         start(&installed)?;
@@ -86,7 +94,8 @@ pub(super) fn join(arguments: &JoinArgs) -> anyhow::Result<()> {
     let joined = runtime.block_on(pki::join(&dir, &token, Some(&internal.to_string()), timeout))?;
     let url = Some(joined.public_url).filter(|url| !url.is_empty());
     let public_name = url.as_deref().and_then(host_of).map(str::to_owned);
-    write(server, joined.replica_id, internal, public_name.as_deref(), "rempart-controller join")?;
+    let settings = default_settings(joined.replica_id, internal, public_name.as_deref());
+    write(server, settings, "rempart-controller join")?;
     let installed = self::installed()?.context("the configuration file has disappeared")?;
     start(&installed)?;
     super::print_line(&format!(
@@ -163,9 +172,18 @@ fn create_cluster(arguments: &SetupArgs) -> anyhow::Result<()> {
         zones: zones.clone(),
         network_policy: Some(rempart_api::fleet_network::NetworkPolicy::initial(!arguments.no_host_uplink)),
     };
-    ClusterDir::new(CLUSTER_DIR).init(&cluster, 1, FIRST_CERTIFICATE_LIFETIME)?;
+    let dir = ClusterDir::new(CLUSTER_DIR);
+    dir.init(&cluster, 1, FIRST_CERTIFICATE_LIFETIME)?;
+    let kit = RecoveryKit::new(cluster.cluster_id, region, dir.root_key()?.sealer());
+    write_secret(&kit_path(cluster.cluster_id), kit.to_file().text.as_bytes())?;
     let internal = SocketAddr::new(address, INTERNAL_PORT);
-    write(server, 1, internal, public_name.as_deref(), "rempart-controller setup")
+    write(server, default_settings(1, internal, public_name.as_deref()), "rempart-controller setup")
+}
+
+/// Returns the file in which `setup` leaves the first recovery kit. That does not count as fetching it, since it is still on a
+/// controller.
+fn kit_path(cluster: uuid::Uuid) -> PathBuf {
+    Path::new("/root").join(RecoveryKit::file_name(cluster))
 }
 
 /// Checks the prerequisites for any controller on this server.
@@ -209,49 +227,48 @@ fn tls_files(server: &ServerOptions) -> Result<(), rempart_identity::web::WebTls
     }
 }
 
-/// Writes the settings, and transfers ownership of its files to the service account.
-fn write(
-    server: &ServerOptions,
-    replica_id: u64,
-    internal: SocketAddr,
-    public_name: Option<&str>,
-    command: &str,
-) -> anyhow::Result<()> {
+/// Returns the settings of a new controller, whose API has a certificate of the cluster's CA.
+fn default_settings(replica_id: u64, internal: SocketAddr, public_name: Option<&str>) -> Table {
     let mut settings = Table::new();
     let mut set = |key: &str, value: Value| settings.insert(key.to_owned(), value);
     let address = internal.ip();
     let public_host = public_name.map_or_else(|| address.to_string(), str::to_owned);
     set("cluster-dir", CLUSTER_DIR.into());
     set("data-dir", DATA_DIR.into());
-    set("replica-id", i64::try_from(replica_id)?.into());
+    set("replica-id", replica_id.cast_signed().into());
     set("peers", vec![format!("{replica_id}={internal}")].into());
     set("internal-listen", internal.to_string().into());
     set("http-listen", SocketAddr::new(unspecified_address(address), HTTP_PORT).to_string().into());
     set("public-url", url(&public_host).into());
+    let mut names = vec![public_host, address.to_string()];
+    names.dedup();
+    set("http-tls-names", names.into());
+    settings
+}
+
+/// Writes the settings with the operator's certificate, and transfers ownership of the controller's files to the service account.
+fn write(server: &ServerOptions, mut settings: Table, command: &str) -> anyhow::Result<()> {
     let dir = Path::new(CLUSTER_DIR);
     if let (Some(certificate), Some(key)) = (&server.certificate, &server.key) {
         let (to_certificate, to_key) = (dir.join("api.crt"), dir.join("api.key"));
         write_public(&to_certificate, &fs::read(certificate)?)?;
         write_secret(&to_key, &fs::read(key)?)?;
-        set("http-tls-cert", to_certificate.display().to_string().into());
-        set("http-tls-key", to_key.display().to_string().into());
-    } else {
-        let mut names = vec![public_host, address.to_string()];
-        names.dedup();
-        set("http-tls-names", names.into());
+        settings.insert("http-tls-cert".to_owned(), to_certificate.display().to_string().into());
+        settings.insert("http-tls-key".to_owned(), to_key.display().to_string().into());
+        settings.remove("http-tls-names");
     }
     write_public(Path::new(PUBLIC_CA), ClusterDir::new(dir).ca_certificate()?.as_bytes())?;
     fs::create_dir_all(DATA_DIR)?;
     fs::set_permissions(DATA_DIR, fs::Permissions::from_mode(0o711))?;
     let (user, group) = account().context("the user rempart has disappeared")?;
-    for path in [dir, Path::new(DATA_DIR)] {
-        chown(path, Some(user), Some(group)).with_context(|| path.display().to_string())?;
-    }
-    for entry in fs::read_dir(dir)? {
-        chown(entry?.path(), Some(user), Some(group))?;
+    let chown = std::process::Command::new("chown")
+        .args(["-RH", &format!("{user}:{group}"), CLUSTER_DIR, DATA_DIR])
+        .status();
+    if !chown.context("chown")?.success() {
+        bail!("giving {CLUSTER_DIR} and {DATA_DIR} to the user {ACCOUNT} failed; see the output above");
     }
     // Written last: the settings file marks the setup as complete.
-    Ok(provision::write_settings(Path::new(PROGRAM.default_file), command, &settings)?)
+    Ok(provision::write_settings(Path::new(PROGRAM.default_file), command, &settings, Some(group))?)
 }
 
 fn url(host: &str) -> String {

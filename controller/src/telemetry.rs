@@ -138,6 +138,7 @@ struct Census {
     short_of_disk: BTreeMap<&'static str, usize>,
     waiting: usize,
     without_backup: usize,
+    recovery: Option<rempart_api::recovery::RecoveryStatus>,
     failover: FailoverCapacity,
     overdue: BTreeMap<(&'static str, &'static str), usize>,
 }
@@ -147,6 +148,7 @@ impl Census {
         let mut census = Census {
             waiting: state.waiting().count(),
             without_backup: volumes_without_backup(state),
+            recovery: state.recovery_status(crate::replica::now()),
             failover: failover_capacity(state),
             ..Census::default()
         };
@@ -187,6 +189,12 @@ impl Census {
         }
         set_count("rempart_instances_waiting_for_a_host", self.waiting);
         set_count("rempart_volumes_without_backup", self.without_backup);
+        if let Some(recovery) = &self.recovery {
+            set_count("rempart_recovery_kit_current", usize::from(recovery.is_kit_current));
+            set_count("rempart_control_plane_backup_recent", usize::from(recovery.has_recent_backup));
+            let failing = recovery.targets.iter().filter(|target| target.failure.is_some());
+            set_count("rempart_control_plane_backup_failing_targets", failing.count());
+        }
         set_gauge("rempart_failover_instances", self.failover.instances);
         set_count(
             "rempart_failover_uncovered_hosts",

@@ -42,6 +42,8 @@ use descriptor::BackupDescriptor;
 use fairness::FailureTimes;
 use queue::{Job, JobQueue};
 
+pub(crate) use descriptor::place_of;
+
 /// Long-poll timeout of a host's request for a task.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Minimum pause between two scans for jobs.

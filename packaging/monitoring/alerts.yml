@@ -169,6 +169,20 @@ groups:
         annotations:
           summary: '{{ $value }} volumes have no recent backup despite a backup schedule'
           symptom: docs/operating/symptoms.md#backups-missing
+      - alert: RempartControlPlaneBackupMissing
+        expr: max(rempart_control_plane_backup_recent) == 0 or max(rempart_control_plane_backup_failing_targets) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The control plane has no recent backup off the controllers, or a backup target fails
+          symptom: docs/operating/symptoms.md#control-plane-backup
+      - alert: RempartRecoveryKitMissing
+        expr: max(rempart_recovery_kit_current) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: No operator has fetched a current recovery kit
+          symptom: docs/operating/symptoms.md#recovery-kit
       - alert: RempartUntrackedChanges
         expr: increase(rempart_agent_backup_untracked_chunks_total[1d]) > 0
         for: 1m

@@ -11,9 +11,14 @@ pub mod agent {
     }
 }
 
-/// Backups of volumes (`backup/v1/backup.proto`).
+/// Backups of volumes (`backup/v1/backup.proto`), and the relay for those of the control plane (`backup/v1/relay.proto`).
 #[allow(missing_docs, unreachable_pub, clippy::all, rust_2018_idioms)]
 pub mod backup {
+    /// Maximum size of a message of the relay, which holds one file or one listing.
+    pub const MAX_RELAY_MESSAGE_BYTES: usize = 64 << 20;
+    /// Time limit of a host for one request of the relay.
+    pub const RELAY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(200);
+
     /// Version 1.
     pub mod v1 {
         tonic::include_proto!("rempart.backup.v1");

@@ -29,6 +29,6 @@ pub use rng::{SeededRng, test_seed};
 pub use simulated_fleet::{InventoryTotals, SimulatedFleet, fleet_directory};
 pub use skip::{require_program, skip};
 pub use small_disk::SmallDisk;
-pub use storage::{FIND_VARIABLE, create_backup_target, create_sku};
+pub use storage::{FIND_VARIABLE, backup_workspaces, create_backup_target, create_sku};
 pub use stored::ReleaseData;
 pub use tenant_cli::{stdout_of, tenant_command};

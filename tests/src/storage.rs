@@ -30,3 +30,15 @@ pub async fn create_backup_target(operator: &Client, name: &str) -> tempfile::Te
     operator.put(&Urn::global(Kind::BackupTarget, name), &target).await.expect("a target");
     backup_dir
 }
+
+/// Returns the uids of the workspaces that have files in the directory of a backup target.
+///
+/// # Panics
+/// If the directory cannot be read.
+pub fn backup_workspaces(backup_dir: &std::path::Path) -> Vec<String> {
+    let entries = std::fs::read_dir(backup_dir).expect("a directory").flatten();
+    entries
+        .map(|entry| entry.file_name().to_string_lossy().into_owned())
+        .filter(|name| name != "control-plane")
+        .collect()
+}

@@ -9,6 +9,7 @@ use tokio::time::timeout;
 
 use super::{Client, ClientError, decode};
 use crate::cluster::{BACKUP_HEADER, BASE, BackupRequest, BackupSummary, ReplicaList, ResumeRequest};
+use crate::recovery::{self, RecoveryKitFile};
 
 /// Overall timeout of a download, even one that makes steady progress.
 const TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -49,6 +50,19 @@ impl Client {
         let body = json!(ResumeRequest { without: without.to_vec() });
         let url = format!("{}{BASE}/resume", self.base_url());
         self.send(Method::POST, &url, Some(&body), None).await.map(|_| ())
+    }
+
+    /// Returns the recovery kit. The server records it as fetched.
+    pub async fn recovery_kit(&self) -> Result<RecoveryKitFile, ClientError> {
+        let url = format!("{}{}", self.base_url(), recovery::KIT);
+        let (status, body) = self.send(Method::POST, &url, None, None).await?;
+        decode(status, &url, body)
+    }
+
+    /// Starts a backup of the control plane to every backup target. The installation's status shows the outcomes.
+    pub async fn back_up_to_targets(&self) -> Result<(), ClientError> {
+        let url = format!("{}{}", self.base_url(), recovery::BACKUPS);
+        self.send(Method::POST, &url, None, None).await.map(|_| ())
     }
 
     /// Starts a backup of the control plane, encrypted to `recipients`, and returns its summary and its byte stream.

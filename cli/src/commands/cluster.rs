@@ -17,6 +17,7 @@ use crate::plumbing::terminal::confirm;
 use crate::plumbing::{argument, output};
 
 mod backup;
+mod recovery;
 
 /// Interval between polls of a membership change.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -29,13 +30,21 @@ pub(crate) enum Command {
     Status,
     #[command(flatten)]
     Member(MemberCommand),
-    /// Take an online backup of the control plane, encrypted to age public keys
-    #[command(after_help = "Example: rempart cluster backup --recipient age1... --to rempart-backup.age")]
+    /// Back up the control plane now: to every backup target, or to a file that is encrypted to age public keys
+    #[command(after_help = "Examples: rempart cluster backup\n          \
+        rempart cluster backup --recipient age1... --to rempart-backup.age")]
     Backup {
-        /// age public key (age1...) to encrypt to; may be repeated
-        #[arg(long = "recipient", required = true)]
+        /// age public key (age1...) to encrypt the file to; may be repeated
+        #[arg(long = "recipient", requires = "to")]
         recipients: Vec<String>,
         /// Output file; it must not exist
+        #[arg(long, requires = "recipients")]
+        to: Option<PathBuf>,
+    },
+    /// Fetch the recovery kit, which recovers the cluster from a backup target after all controllers are lost
+    #[command(after_help = "Example: rempart cluster recovery-kit --to rempart-recovery-kit.toml")]
+    RecoveryKit {
+        /// Output file, or - for standard output; it must not exist
         #[arg(long)]
         to: PathBuf,
     },
@@ -119,7 +128,9 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
             wait_for_voter(session, *new, wait_options).await.map_err(|failure| failure.next(&rest))?;
             remove_replaced(session, *old, wait_options).await?;
         }
-        Command::Backup { recipients, to } => return backup::take(session, recipients, to).await,
+        Command::Backup { recipients, to: Some(to) } => return backup::take(session, recipients, to).await,
+        Command::Backup { to: None, .. } => return recovery::back_up(session).await,
+        Command::RecoveryKit { to } => return recovery::fetch_kit(session, to).await,
         Command::Resume { without, consent } => {
             let question = match without.is_empty() {
                 true => "Resume writes?".to_owned(),

@@ -4,10 +4,11 @@ use rempart_api::cluster::{CertificateUse, ReplicaRole};
 use rempart_api::failover::FailoverCapacity;
 use rempart_api::fleet::HostResources;
 use rempart_api::installation::{Finding, Installation, Urgency, ZoneStatus};
+use rempart_api::recovery::RecoveryStatus;
 
 use crate::plumbing::failure::Result;
 use crate::plumbing::output;
-use crate::plumbing::quantity::{mebibytes, now_ms};
+use crate::plumbing::quantity::{age, mebibytes, now_ms};
 use crate::plumbing::screen::Format;
 use crate::plumbing::screen::{Screen, Tone, sanitise};
 use crate::plumbing::session::Session;
@@ -40,6 +41,9 @@ fn format_status(screen: &Screen, status: &Installation, now_ms: i64) -> String 
         ("Certificates", certificates(status, now_ms)),
     ] {
         text += &format!("{label:<13} {}\n", sanitise(&value));
+    }
+    if let Some(recovery) = &status.recovery {
+        text += &format!("{:<13} {}\n", "Backups", sanitise(&backups(recovery, now_ms)));
     }
     if let Some(capacity) = &status.failover {
         text += &format!("{:<13} {}\n", "Failover", failover(capacity));
@@ -91,6 +95,16 @@ fn instances(status: &Installation) -> String {
     let overdue_note =
         if overdue == 0 { String::new() } else { format!("; {overdue} resources are overdue") };
     format!("{} on hosts, {} waiting for a host{overdue_note}", status.instances, status.waiting)
+}
+
+fn backups(recovery: &RecoveryStatus, now_ms: i64) -> String {
+    let stored = recovery.targets.iter().filter_map(|target| Some((&target.name, target.taken_at?)));
+    let stored = Vec::from_iter(stored.map(|(name, at)| format!("{name} ({} old)", age(at, now_ms))));
+    if stored.is_empty() {
+        "none of the control plane".to_owned()
+    } else {
+        format!("control plane in {}", stored.join(", "))
+    }
 }
 
 fn failover(FailoverCapacity { instances, uncovered_hosts, unfenceable_hosts }: &FailoverCapacity) -> String {

@@ -1,5 +1,6 @@
-//! The control plane itself: its region, its controllers, its version, and its restore from a backup.
+//! The control plane itself: its region, its controllers, its version, its backups, and its restore.
 
+mod recovery;
 mod region;
 mod replicas;
 pub(crate) mod restore;

@@ -9,8 +9,7 @@
 //! Invariants: no plaintext leaves the process; memory use does not grow with the history; writes continue during a backup; no
 //! backup contains `root.key`; a restore writes nothing until it has verified everything.
 //!
-//! Deliberately absent: image data, which is named by digest and copied as files; schedules and backup storage, which every site
-//! already has.
+//! Deliberately absent: image data, schedules and backup storage, which `recovery` adds.
 
 pub mod age;
 mod content;
@@ -19,7 +18,7 @@ mod online;
 pub mod restore;
 
 pub use content::{BackupHeader, BackupTrailer};
-pub use online::{BackupError, BackupStream, Backups};
+pub use online::{BackupError, BackupJob, BackupStream, Backups};
 
 #[cfg(test)]
 mod tests;

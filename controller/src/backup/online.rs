@@ -118,12 +118,8 @@ impl Backups {
             let why = "another backup is in progress on this controller; use another controller, or wait for it to finish";
             return Err(BackupError::NotNow(why.to_owned()));
         };
-        let state = inner.replica.state();
-        let controllers = inner.node.members().borrow().addresses.keys().copied().collect();
-        let Some(head) = BackupHeader::of(&state, controllers) else {
-            return Err(BackupError::NotNow("the cluster is not bootstrapped yet".to_owned()));
-        };
-        self.wait_for_history(head.applied_index).await?;
+        let job = self.prepare().await?;
+        let head = &job.header;
         let summary = BackupSummary {
             backup_id: head.backup_id,
             cluster_id: head.cluster_id,
@@ -132,20 +128,39 @@ impl Backups {
             applied_index: head.applied_index,
             incarnation: head.incarnation,
             version: head.version.clone(),
-            resources: state.object_count() as u64,
-            blobs: crate::blob::referenced_file_names(&state).len() as u64,
+            resources: job.state.object_count() as u64,
+            blobs: crate::blob::referenced_files(&job.state).len() as u64,
         };
-        let keys = inner.cluster_dir.sealed()?;
         let (sender, pieces) = mpsc::channel(BUFFERED_CHUNKS);
         tracing::info!(backup = %head.backup_id, subject = caller.subject, "taking a backup");
-        let trail = vec![TrailSource::Stored(0..=head.applied_index)];
-        let (store, sealer) = (inner.store.clone(), inner.sealer.clone());
-        let work = BackupJob { header: head, keys, state, store, trail, replayed_usage: Vec::new(), sealer };
         tokio::task::spawn_blocking(move || {
-            work.run(&recipients, sender);
+            job.run(&recipients, sender);
             drop(turn);
         });
         Ok((summary, ReceiverStream::new(pieces)))
+    }
+
+    /// Prepares a backup of this replica's current state.
+    ///
+    /// # Errors
+    /// [`BackupError`].
+    pub async fn prepare(&self) -> Result<BackupJob, BackupError> {
+        let inner = &self.inner;
+        let state = inner.replica.state();
+        let controllers = inner.node.members().borrow().addresses.keys().copied().collect();
+        let Some(header) = BackupHeader::of(&state, controllers) else {
+            return Err(BackupError::NotNow("the cluster is not bootstrapped yet".to_owned()));
+        };
+        self.wait_for_history(header.applied_index).await?;
+        Ok(BackupJob {
+            trail: vec![TrailSource::Stored(0..=header.applied_index)],
+            header,
+            keys: inner.cluster_dir.sealed()?,
+            state,
+            store: inner.store.clone(),
+            replayed_usage: Vec::new(),
+            sealer: inner.sealer.clone(),
+        })
     }
 
     /// Waits until this replica's Postgres has the whole audit trail up to `index`.
@@ -189,7 +204,7 @@ pub(super) enum TrailSource {
 }
 
 /// A backup under way, on a thread of its own.
-pub(super) struct BackupJob {
+pub struct BackupJob {
     pub(super) header: BackupHeader,
     pub(super) keys: SealedKeys,
     pub(super) state: Arc<State>,
@@ -202,6 +217,16 @@ pub(super) struct BackupJob {
 }
 
 impl BackupJob {
+    /// Returns the backup's first line.
+    pub fn header(&self) -> &BackupHeader {
+        &self.header
+    }
+
+    /// Returns the state in the backup.
+    pub fn state(&self) -> &State {
+        &self.state
+    }
+
     fn run(self, recipients: &[Recipient], sender: mpsc::Sender<io::Result<Bytes>>) {
         let (id, runtime) = (self.header.backup_id, Handle::current());
         let to = BufWriter::with_capacity(
@@ -219,10 +244,21 @@ impl BackupJob {
         }
     }
 
-    /// Writes the backup and returns its number of audit rows.
+    /// Writes the encrypted backup and returns its number of audit rows.
     pub(super) fn write(self, recipients: &[Recipient], to: impl Write, runtime: &Handle) -> io::Result<u64> {
+        let mut encryptor = AgeEncryptor::begin(recipients, to)?;
+        let rows = self.write_clear(&mut encryptor, runtime)?;
+        encryptor.finish()?;
+        Ok(rows)
+    }
+
+    /// Writes the plaintext, which the caller must encrypt, and returns its number of audit rows. Blocks.
+    ///
+    /// # Errors
+    /// Those of `to` and of Postgres.
+    pub fn write_clear(self, to: impl Write, runtime: &Handle) -> io::Result<u64> {
         let BackupJob { header: head, keys, state, store, trail, replayed_usage, sealer } = self;
-        let mut writer = BackupWriter::begin(AgeEncryptor::begin(recipients, to)?, &head, &keys, &state)?;
+        let mut writer = BackupWriter::begin(to, &head, &keys, &state)?;
         drop(state);
         let mut next = UsageKey::first_of(0);
         loop {
@@ -255,7 +291,7 @@ impl BackupJob {
                 next = some.complete_to + 1;
             }
         }
-        writer.finish(&sealer)?.finish()?.flush()?;
+        writer.finish(&sealer)?;
         Ok(rows)
     }
 }

@@ -8,8 +8,9 @@
 //! The cluster directory is written last, and `cluster.json` last within it; no controller starts without that file. So an
 //! interrupted restore is recognisable, and is wiped and repeated.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, BufReader};
+use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -19,7 +20,9 @@ use tokio::runtime::Handle;
 
 use super::age::{AgeDecryptor, InvalidKey, identities};
 use super::content::{self, BackupContents, BackupHeader, BackupTrailer, HistoryRow};
-use crate::pki::{ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME, PkiError, RecoveredKeys, recover};
+use crate::pki::{
+    ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME, PkiError, RecoveredKeys, RootKey, recover,
+};
 use crate::raft;
 use crate::replica::{now, snapshot_codec};
 use crate::store::{self, AuditHistory, AuditRow, Source, Store, StoreError, UsageRow};
@@ -30,21 +33,71 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// The one entry allowed in the data directory: image data copied there beforehand.
 const BLOBS_DIR: &str = "blobs";
 
-/// Source and destination of a restore.
+/// The distance of the default replica id from the highest in the backup. Controllers that joined after the backup have ids between.
+const REPLICA_ID_GAP: u64 = 100;
+
+/// A backup, with the keys that open it.
+pub trait BackupSource: Send + Sync {
+    /// Returns its name in messages.
+    fn path(&self) -> PathBuf;
+
+    /// Opens its plaintext.
+    ///
+    /// # Errors
+    /// When it cannot be read or decrypted.
+    fn open(&self) -> Result<Box<dyn Read + '_>, RestoreError>;
+
+    /// Returns the cluster's root key.
+    ///
+    /// # Errors
+    /// When that cannot be read.
+    fn root_key(&self) -> Result<RootKey, PkiError>;
+
+    /// Returns the header that the plaintext must have, if it is known.
+    fn expected_header(&self) -> Option<&BackupHeader> {
+        None
+    }
+}
+
+/// A backup in a file.
 #[derive(Debug, Clone)]
-pub struct RestoreSettings {
+pub struct BackupFile {
     /// The backup.
     pub backup: PathBuf,
     /// File with the private key that it was encrypted to.
     pub identity: PathBuf,
     /// File with the cluster's root key.
     pub root_key: PathBuf,
+}
+
+impl BackupSource for BackupFile {
+    fn path(&self) -> PathBuf {
+        self.backup.clone()
+    }
+
+    fn open(&self) -> Result<Box<dyn Read + '_>, RestoreError> {
+        let text = read_secret(&self.identity).map_err(RestoreError::File)?;
+        let identity = |why| RestoreError::Identity { path: self.identity.clone(), why };
+        let keys = identities(&String::from_utf8_lossy(&text)).map_err(identity)?;
+        let bad = |why| RestoreError::Backup { path: self.path(), why };
+        let file = File::open(&self.backup).map_err(bad)?;
+        Ok(Box::new(AgeDecryptor::begin(&keys, BufReader::with_capacity(BUFFER_BYTES, file)).map_err(bad)?))
+    }
+
+    fn root_key(&self) -> Result<RootKey, PkiError> {
+        RootKey::read(&self.root_key)
+    }
+}
+
+/// The destination of a restore.
+#[derive(Debug, Clone)]
+pub struct RestoreSettings {
     /// The cluster directory to create.
     pub cluster_dir: PathBuf,
     /// The data directory for its log and database.
     pub data_dir: PathBuf,
-    /// The new controller's id, higher than any that the cluster ever had.
-    pub replica_id: u64,
+    /// The new controller's id, higher than any that the cluster ever had; defaults to one far above those in the backup.
+    pub replica_id: Option<u64>,
     /// The new controller's peer address, as `host:port`.
     pub address: String,
     /// The cluster's next incarnation; defaults to the backup's plus one.
@@ -104,15 +157,18 @@ pub enum RestoreError {
 
 /// A backup that was read completely and can be restored with these settings.
 pub struct VerifiedBackup {
+    source: Arc<dyn BackupSource>,
     settings: RestoreSettings,
+    /// The new controller's id.
+    pub replica_id: u64,
     /// The backup's header.
     pub header: BackupHeader,
     /// The backup's end line, with its counts.
     pub trailer: BackupTrailer,
     /// The cluster's next incarnation.
     pub incarnation: u64,
-    /// File names of the blobs that State references.
-    pub blobs: Vec<String>,
+    /// The sizes of the blobs that State references, by file name.
+    pub blobs: BTreeMap<String, u64>,
     state: State,
     recovered: RecoveredKeys,
 }
@@ -121,13 +177,16 @@ pub struct VerifiedBackup {
 ///
 /// # Errors
 /// The first problem found.
-pub fn verify(settings: RestoreSettings) -> Result<VerifiedBackup, RestoreError> {
+pub fn verify(
+    source: Arc<dyn BackupSource>,
+    settings: RestoreSettings,
+) -> Result<VerifiedBackup, RestoreError> {
     ClusterDir::new(&settings.cluster_dir).check_empty()?;
     check_data_dir(&settings.data_dir)?;
     check_address(&settings.address)?;
-    let contents = read(&settings, |_| Ok(()))?;
+    let contents = read(&*source, |_| Ok(()))?;
     let bad = |why: &str| RestoreError::Backup {
-        path: settings.backup.clone(),
+        path: source.path(),
         why: io::Error::new(io::ErrorKind::InvalidData, why),
     };
     let cluster = ClusterIdentity {
@@ -137,8 +196,9 @@ pub fn verify(settings: RestoreSettings) -> Result<VerifiedBackup, RestoreError>
         // The restored state has the policy.
         network_policy: None,
     };
-    let recovered = recover(cluster, &contents.keys, &settings.root_key)?;
-    if !contents.is_marked_by(&recovered.sealer) {
+    let recovered = recover(cluster, &contents.keys, source.root_key()?)?;
+    let is_expected = source.expected_header().is_none_or(|header| *header == contents.header);
+    if !contents.is_marked_by(&recovered.sealer) || !is_expected {
         return Err(bad(
             "it was not written by a controller of the cluster whose keys it contains: it was forged, or assembled from several \
              backups",
@@ -146,11 +206,11 @@ pub fn verify(settings: RestoreSettings) -> Result<VerifiedBackup, RestoreError>
     }
     let BackupContents { header: head, state, trailer: end, .. } = contents;
     let highest = head.controllers.iter().copied().chain(state.core().replicas.keys().copied()).max();
-    if let Some(highest) = highest.filter(|highest| settings.replica_id <= *highest) {
+    let replica_id = settings.replica_id.unwrap_or(highest.unwrap_or(0) + REPLICA_ID_GAP);
+    if let Some(highest) = highest.filter(|highest| replica_id <= *highest) {
         return Err(RestoreError::Settings(format!(
-            "--replica-id {}: the cluster had controller IDs up to {highest} when the backup was taken; choose an ID higher \
-             than any it ever used, because the votes and logs of those controllers are lost",
-            settings.replica_id
+            "--replica-id {replica_id}: the cluster had controller IDs up to {highest} when the backup was taken; choose an ID \
+             higher than any it ever used, because the votes and logs of those controllers are lost"
         )));
     }
     let incarnation = settings.incarnation.unwrap_or(head.incarnation + 1);
@@ -160,22 +220,27 @@ pub fn verify(settings: RestoreSettings) -> Result<VerifiedBackup, RestoreError>
             head.incarnation
         )));
     }
-    let blobs = crate::blob::referenced_file_names(&state);
-    Ok(VerifiedBackup { settings, header: head, trailer: end, incarnation, blobs, state, recovered })
+    let blobs = crate::blob::referenced_files(&state);
+    Ok(VerifiedBackup {
+        source,
+        settings,
+        replica_id,
+        header: head,
+        trailer: end,
+        incarnation,
+        blobs,
+        state,
+        recovered,
+    })
 }
 
 /// Reads the backup to its end.
 fn read(
-    settings: &RestoreSettings,
+    source: &dyn BackupSource,
     history: impl FnMut(HistoryRow) -> io::Result<()>,
 ) -> Result<BackupContents, RestoreError> {
-    let text = read_secret(&settings.identity).map_err(RestoreError::File)?;
-    let identity = |why| RestoreError::Identity { path: settings.identity.clone(), why };
-    let keys = identities(&String::from_utf8_lossy(&text)).map_err(identity)?;
-    let bad = |why| RestoreError::Backup { path: settings.backup.clone(), why };
-    let file = File::open(&settings.backup).map_err(bad)?;
-    let clear = AgeDecryptor::begin(&keys, BufReader::with_capacity(BUFFER_BYTES, file)).map_err(bad)?;
-    content::read(&mut BufReader::with_capacity(BUFFER_BYTES, clear), history).map_err(bad)
+    let mut clear = BufReader::with_capacity(BUFFER_BYTES, source.open()?);
+    content::read(&mut clear, history).map_err(|why| RestoreError::Backup { path: source.path(), why })
 }
 
 fn check_data_dir(path: &Path) -> Result<(), RestoreError> {
@@ -205,6 +270,11 @@ fn check_address(address: &str) -> Result<(), RestoreError> {
 }
 
 impl VerifiedBackup {
+    /// Returns the names of the cluster's hosts.
+    pub fn host_names(&self) -> Vec<String> {
+        self.state.hosts().map(|(name, _)| name.to_owned()).collect()
+    }
+
     /// Makes this server the first controller of the cluster's next incarnation.
     ///
     /// # Errors
@@ -216,51 +286,62 @@ impl VerifiedBackup {
     }
 
     async fn write_all(self) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-        let VerifiedBackup { settings, header: head, incarnation, state, recovered, .. } = self;
+        let VerifiedBackup {
+            source,
+            settings,
+            replica_id,
+            header: head,
+            trailer,
+            incarnation,
+            state,
+            recovered,
+            ..
+        } = self;
         let from = RestoreState {
             backup_id: head.backup_id,
             taken_at: head.taken_at,
             taken_index: head.applied_index,
             restored_at: now(),
-            first_replica_id: settings.replica_id,
+            first_replica_id: replica_id,
             opened_at: None,
-            hosts: std::collections::BTreeMap::new(),
+            hosts: BTreeMap::new(),
         };
         let state = state.restored(from, incarnation);
-        let position = raft::position_of_one(settings.replica_id, &settings.address, state.applied_index());
+        let position = raft::position_of_one(replica_id, &settings.address, state.applied_index());
         // The operator copies the image files there before the first start.
         fs::create_dir_all(settings.data_dir.join(BLOBS_DIR))?;
-        let store = open(&settings, &head).await?;
+        let store = open(&settings, &head, replica_id).await?;
         if store.load().await?.mark.is_some() {
             store.close().await;
             return Err("the database already holds a controller's state; specify an empty database".into());
         }
         store.commit(&snapshot_codec::as_first_batch(&state, &position)).await?;
-        let filled = write_history(store.clone(), settings.clone(), head.applied_index).await;
+        let filled = write_history(store.clone(), source, trailer, head.applied_index).await;
         store.close().await;
         filled?;
         let log_dir = settings.data_dir.join("log");
         raft::begin_with(&log_dir, &position, Arc::new(snapshot_codec::DurableState(state))).await?;
-        recovered.write(
-            &ClusterDir::new(&settings.cluster_dir),
-            settings.replica_id,
-            FIRST_CERTIFICATE_LIFETIME,
-        )?;
+        recovered.write(&ClusterDir::new(&settings.cluster_dir), replica_id, FIRST_CERTIFICATE_LIFETIME)?;
         Ok(())
     }
 }
 
-async fn open(settings: &RestoreSettings, head: &BackupHeader) -> Result<Arc<Store>, StoreError> {
+async fn open(
+    settings: &RestoreSettings,
+    head: &BackupHeader,
+    replica_id: u64,
+) -> Result<Arc<Store>, StoreError> {
     let RestoreSettings { database_url, data_dir, postgres_user, .. } = settings;
     let source = Source::chosen(database_url.as_deref(), data_dir, postgres_user);
-    let identity = store::Identity { cluster_id: head.cluster_id, replica_id: settings.replica_id };
+    let identity = store::Identity { cluster_id: head.cluster_id, replica_id };
     Ok(Arc::new(store::open(&source, identity).await?))
 }
 
 /// Writes the usage records and the audit trail. Reads the backup a second time, so that memory use does not grow with them.
 async fn write_history(
     store: Arc<Store>,
-    settings: RestoreSettings,
+    source: Arc<dyn BackupSource>,
+    verified: BackupTrailer,
     last: u64,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let runtime = Handle::current();
@@ -274,7 +355,7 @@ async fn write_history(
         };
         let mut records = Vec::<UsageRow>::new();
         let add = |records: &[UsageRow]| runtime.block_on(store.add_usage(records)).map_err(io::Error::other);
-        read(&settings, |row| {
+        let contents = read(&*source, |row| {
             let row = match row {
                 HistoryRow::Audit(row) => row,
                 HistoryRow::Usage(record) => {
@@ -296,6 +377,9 @@ async fn write_history(
             rows.push(row);
             Ok(())
         })?;
+        if contents.trailer != verified {
+            return Err("the backup has changed since it was verified".into());
+        }
         add(&records)?;
         put(rows, last)?;
         Ok(())

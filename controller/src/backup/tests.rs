@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::age::{AgeEncryptor, Identity};
 use super::content::{self, BackupHeader, BackupWriter, FORMAT, HistoryRow};
-use super::restore::{self, RestoreSettings};
+use super::restore::{self, BackupFile, RestoreError, RestoreSettings, VerifiedBackup};
 use crate::pki::{ClusterDir, ClusterIdentity, SealedKeys, Sealer};
 use crate::replica::now;
 use crate::store::AuditRow;
@@ -100,28 +100,30 @@ impl Fixture {
         fs::write(self.dir.path().join("backup"), encryptor.finish().unwrap()).unwrap();
     }
 
-    fn settings(&self) -> RestoreSettings {
+    fn verify(
+        &self,
+        change: impl FnOnce(&mut BackupFile, &mut RestoreSettings),
+    ) -> Result<VerifiedBackup, RestoreError> {
         let at = |name: &str| self.dir.path().join(name);
-        RestoreSettings {
-            backup: at("backup"),
-            identity: at("identity"),
-            root_key: at("old/root.key"),
+        let mut file =
+            BackupFile { backup: at("backup"), identity: at("identity"), root_key: at("old/root.key") };
+        let mut settings = RestoreSettings {
             cluster_dir: at("new"),
             data_dir: at("data"),
-            replica_id: 4,
+            replica_id: Some(4),
             address: "localhost:7080".into(),
             incarnation: None,
             database_url: None,
             postgres_user: "postgres".into(),
-        }
+        };
+        change(&mut file, &mut settings);
+        restore::verify(std::sync::Arc::new(file), settings)
     }
 
     /// Asserts that the restore is refused with `words`, and writes nothing.
-    fn assert_refused(&self, change: impl FnOnce(&mut RestoreSettings), expected: &str) {
-        let mut settings = self.settings();
-        change(&mut settings);
+    fn assert_refused(&self, change: impl FnOnce(&mut BackupFile, &mut RestoreSettings), expected: &str) {
         let before = listing(self.dir.path());
-        let error = restore::verify(settings).err().expect(expected).to_string();
+        let error = self.verify(change).err().expect(expected).to_string();
         assert!(error.contains(expected), "{error}");
         assert_eq!(listing(self.dir.path()), before, "something was written");
     }
@@ -194,7 +196,7 @@ fn valid_backup_verifies_without_writing() {
     fixture.write_backup(&fixture.plaintext(&fixture.sealer()));
     fs::create_dir_all(fixture.dir.path().join("data/blobs")).unwrap();
     let before = listing(fixture.dir.path());
-    let verified = restore::verify(fixture.settings()).unwrap();
+    let verified = fixture.verify(|_, _| {}).unwrap();
     assert_eq!((verified.incarnation, verified.trailer.audit, verified.header.applied_index), (2, 2, 3));
     assert_eq!(listing(fixture.dir.path()), before);
 }
@@ -205,34 +207,31 @@ fn unusable_restore_is_refused_with_a_reason() {
     fixture.write_backup(&fixture.plaintext(&fixture.sealer()));
     let at = |name: &str| fixture.dir.path().join(name);
     fixture.secret("other", &Identity::generate().unwrap().to_text());
-    fixture.assert_refused(
-        |settings| settings.identity = at("other"),
-        "not encrypted to the specified identity",
-    );
-    fixture.assert_refused(|settings| settings.identity = at("backup"), "readable by other users");
+    fixture.assert_refused(|file, _| file.identity = at("other"), "not encrypted to the specified identity");
+    fixture.assert_refused(|file, _| file.identity = at("backup"), "readable by other users");
     fixture.secret("no-key", "AGE-SECRET-KEY-1");
-    fixture.assert_refused(|settings| settings.identity = at("no-key"), "not an age private key");
+    fixture.assert_refused(|file, _| file.identity = at("no-key"), "not an age private key");
     let other_dir = ClusterDir::new(at("elsewhere"));
     other_dir.init(&fixture.cluster, 1, Duration::from_secs(60)).unwrap();
     fixture.assert_refused(
-        |settings| settings.root_key = at("elsewhere/root.key"),
+        |file, _| file.root_key = at("elsewhere/root.key"),
         "check that root.key belongs to this cluster",
     );
-    fixture.assert_refused(|settings| settings.cluster_dir = at("old"), "already belongs to a cluster");
-    fixture.assert_refused(|settings| settings.data_dir = at("old"), "is not empty");
-    fixture.assert_refused(|settings| settings.replica_id = 3, "higher than any it ever used");
-    fixture.assert_refused(|settings| settings.incarnation = Some(1), "needs a higher one");
-    fixture.assert_refused(|settings| settings.address = "here".into(), "HOST:PORT");
-    fixture.assert_refused(|settings| settings.backup = at("none"), "No such file");
-    fixture.assert_refused(|settings| settings.backup = at("identity"), "does not start with an age header");
+    fixture.assert_refused(|_, settings| settings.cluster_dir = at("old"), "already belongs to a cluster");
+    fixture.assert_refused(|_, settings| settings.data_dir = at("old"), "is not empty");
+    fixture.assert_refused(|_, settings| settings.replica_id = Some(3), "higher than any it ever used");
+    fixture.assert_refused(|_, settings| settings.incarnation = Some(1), "needs a higher one");
+    fixture.assert_refused(|_, settings| settings.address = "here".into(), "HOST:PORT");
+    fixture.assert_refused(|file, _| file.backup = at("none"), "No such file");
+    fixture.assert_refused(|file, _| file.backup = at("identity"), "does not start with an age header");
 
     let original = fs::read(at("backup")).unwrap();
     fs::write(at("backup"), &original[..original.len() - 1]).unwrap();
-    fixture.assert_refused(|_| {}, "it was truncated or modified");
+    fixture.assert_refused(|_, _| {}, "it was truncated or modified");
     let mut flipped = original.clone();
     flipped[original.len() / 2] ^= 1;
     fs::write(at("backup"), flipped).unwrap();
-    fixture.assert_refused(|_| {}, "corrupt");
+    fixture.assert_refused(|_, _| {}, "corrupt");
 }
 
 /// Truncation can occur at any byte: a broken stream, a full disk, an unfinished copy.
@@ -243,7 +242,7 @@ fn file_truncated_at_any_byte_is_refused() {
     let path = fixture.dir.path().join("backup");
     let cut_at = |bytes: &[u8], at: usize| {
         fs::write(&path, &bytes[..at]).unwrap();
-        let error = restore::verify(fixture.settings()).err().unwrap_or_else(|| panic!("cut at byte {at}"));
+        let error = fixture.verify(|_, _| {}).err().unwrap_or_else(|| panic!("cut at byte {at}"));
         let message = error.to_string();
         let clear = message.contains("truncated") || (at == 0 && message.contains("it is empty"));
         assert!(clear && message.contains("nothing was written"), "cut at byte {at}: {message}");
@@ -272,7 +271,7 @@ fn file_truncated_at_any_byte_is_refused() {
     assert!(boundaries.len() >= 9, "{boundaries:?}");
     boundaries.into_iter().chain([large.len() - 1]).for_each(|at| cut_at(&large, at));
     fs::write(&path, &large).unwrap();
-    assert_eq!(restore::verify(fixture.settings()).unwrap().trailer.audit, 2000, "it is sound as a whole");
+    assert_eq!(fixture.verify(|_, _| {}).unwrap().trailer.audit, 2000, "it is sound as a whole");
     assert_eq!(listing(fixture.dir.path()), before, "something was written");
 }
 
@@ -284,12 +283,12 @@ fn forged_backup_is_refused() {
     other_dir.init(&fixture.cluster, 1, Duration::from_secs(60)).unwrap();
     let foreign_sealer = other_dir.open(Duration::from_secs(60)).unwrap().sealer;
     fixture.write_backup(&fixture.plaintext(&foreign_sealer));
-    fixture.assert_refused(|_| {}, "not written by a controller of the cluster");
+    fixture.assert_refused(|_, _| {}, "not written by a controller of the cluster");
     // A backup that was cut before it was encrypted.
     let clear = fixture.plaintext(&fixture.sealer());
     let lines: Vec<&[u8]> = clear.split_inclusive(|byte| *byte == b'\n').collect();
     fixture.write_backup(&lines[..lines.len() - 1].concat());
-    fixture.assert_refused(|_| {}, "is corrupt: it is truncated");
+    fixture.assert_refused(|_, _| {}, "is corrupt: it is truncated");
 }
 
 /// The lines of format 1. They stay readable for ever.

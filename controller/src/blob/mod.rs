@@ -44,9 +44,12 @@ use crate::replica::Replica;
 use crate::service::Service;
 use store::BlobStore;
 
-/// Returns the file names of the blobs that State references.
-pub fn referenced_file_names(state: &State) -> Vec<String> {
-    reconciler::referenced_blobs(state).into_keys().map(|name| name.to_string()).collect()
+/// Returns the sizes in bytes of the blobs that State references, by file name.
+pub fn referenced_files(state: &State) -> BTreeMap<String, u64> {
+    reconciler::referenced_blobs(state)
+        .into_iter()
+        .map(|(name, blob)| (name.to_string(), blob.size_bytes))
+        .collect()
 }
 
 /// Blob storage settings.
@@ -176,6 +179,14 @@ impl Blobs {
     /// Whether this replica holds the bytes.
     pub fn holds(&self, blob: &BlobSpec) -> bool {
         BlobName::of(blob).is_some_and(|name| self.inner.store.size(name) == Some(blob.size_bytes))
+    }
+
+    /// Opens one of [`referenced_files`]. It stays readable if it is removed meanwhile.
+    ///
+    /// # Errors
+    /// When this replica lacks it.
+    pub fn open_file(&self, file_name: &str) -> std::io::Result<std::fs::File> {
+        self.inner.store.read(file_name.parse().map_err(|()| std::io::ErrorKind::InvalidFilename)?)
     }
 
     /// Starts receiving a blob.

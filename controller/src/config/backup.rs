@@ -1,9 +1,11 @@
-//! Flags of the backup commands: `backup-key`, `backup`, `restore`, `volume-key`.
+//! Flags of the backup commands: `backup-key`, `backup`, `recover`, `restore`, `volume-key`.
 
 use std::path::PathBuf;
 
 use clap::Args;
 use uuid::Uuid;
+
+use super::ServerOptions;
 
 /// See [`Command::BackupKey`](super::Command::BackupKey).
 #[derive(Debug, Args)]
@@ -50,27 +52,51 @@ pub struct BackupArgs {
     pub to: PathBuf,
 }
 
+/// See [`Command::Recover`](super::Command::Recover).
+#[derive(Debug, Args)]
+pub struct RecoverArgs {
+    /// The recovery kit, from `setup` or `rempart cluster recovery-kit`.
+    #[arg(long, value_name = "FILE")]
+    pub kit: PathBuf,
+    /// Time of the backup to use, or the start of that time, such as 2027-01-31. Defaults to the newest backup.
+    #[arg(long)]
+    pub time: Option<String>,
+    /// New incarnation of the cluster. Required only if hosts have connected to an earlier recovery that did not resume.
+    #[arg(long)]
+    pub incarnation: Option<u64>,
+    /// Options of this server.
+    #[command(flatten)]
+    pub server: ServerOptions,
+}
+
 /// See [`Command::RestoreArgs`](super::Command::Restore).
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
+    /// The recovery kit. The backup, the keys and the image files are then read from its backup targets.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["backup", "identity", "root_key"])]
+    pub kit: Option<PathBuf>,
+    /// With --kit: time of the backup to use, or the start of that time, such as 2027-01-31. Defaults to the newest backup.
+    #[arg(long, conflicts_with = "backup")]
+    pub time: Option<String>,
     /// Backup file written by `rempart cluster backup`.
-    #[arg(long)]
-    pub backup: PathBuf,
+    #[arg(long, required_unless_present = "kit")]
+    pub backup: Option<PathBuf>,
     /// File that contains the private key (AGE-SECRET-KEY-1...) that decrypts the backup.
-    #[arg(long)]
-    pub identity: PathBuf,
+    #[arg(long, required_unless_present = "kit")]
+    pub identity: Option<PathBuf>,
     /// File that contains the cluster's root key: root.key from any of its controllers.
-    #[arg(long)]
-    pub root_key: PathBuf,
+    #[arg(long, required_unless_present = "kit")]
+    pub root_key: Option<PathBuf>,
     /// Directory to write this controller's identity to; created if missing.
     #[arg(long, env = "REMPART_CLUSTER_DIR")]
     pub cluster_dir: PathBuf,
     /// Directory for the controller's Raft log and, without --database-url, its database.
     #[arg(long, env = "REMPART_DATA_DIR")]
     pub data_dir: PathBuf,
-    /// ID of the controller on this server; must be higher than any ID that the cluster ever used.
+    /// ID of the controller on this server; must be higher than any ID that the cluster ever used. Defaults to the highest in the
+    /// backup plus 100.
     #[arg(long, env = "REMPART_REPLICA_ID")]
-    pub replica_id: u64,
+    pub replica_id: Option<u64>,
     /// Address on which the controller will listen for its peers: HOST:PORT.
     #[arg(long)]
     pub address: String,

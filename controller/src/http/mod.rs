@@ -29,6 +29,7 @@ mod operate;
 mod orphans;
 mod problem;
 mod query;
+mod recovery;
 mod route;
 mod self_service;
 mod session;
@@ -58,6 +59,7 @@ use crate::auth::{Authenticator, Principal};
 use crate::backup::Backups;
 use crate::blob::Blobs;
 use crate::console::Consoles;
+use crate::recovery::KitIssuer;
 use crate::service::{Call, Caller, Json, Reply, Request, Service, ServiceError, traceparent};
 pub use audit::{AssistantJournal, RefusalJournal};
 use credential::Credential;
@@ -86,6 +88,8 @@ pub struct HttpSettings {
     pub service: Service,
     /// Takes backups of the control plane.
     pub backups: Backups,
+    /// The source of recovery kits.
+    pub kits: KitIssuer,
     /// Reads the audit trail.
     pub audit_trail: AuditTrail,
     /// Signs the audit trail, and serves its leaves.

@@ -17,8 +17,8 @@ use super::session::logins;
 use super::users::{ceremonies, confirmation, invitations, members};
 use super::{
     HttpSettings, assistant, audit_trail, backup, billing, cluster, console, distributions, docs, download,
-    dry_run, events, fleet_network, instance_metrics, manual, object_storage, openapi, operate, session,
-    sign_in, upload, users, web_console, workflow,
+    dry_run, events, fleet_network, instance_metrics, manual, object_storage, openapi, operate, recovery,
+    session, sign_in, upload, users, web_console, workflow,
 };
 use builder::{StaticRoute, at, public};
 
@@ -163,6 +163,8 @@ pub(super) static TABLE: LazyLock<Vec<StaticRoute>> = LazyLock::new(|| {
         at(api::billing::LINES).get(Operators, billing::export_lines),
         at(api::billing::CLOSE).post(Operators, billing::close_month),
         at(backup::BACKUP).post(Operators, backup::take),
+        at(api::recovery::KIT).post(Operators, recovery::fetch_kit),
+        at(api::recovery::BACKUPS).post(Operators, recovery::start_backups),
     ]
 });
 

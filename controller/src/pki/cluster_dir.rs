@@ -5,7 +5,7 @@
 //!   ca.crt           the CA's certificate; its digest is in join tokens
 //!   ca.key           sealed under the root key
 //!   issuer.key       signs API tokens; sealed under the root key
-//!   root.key         in clear, 0600: copied by `join` alone, never part of a backup
+//!   root.key         in clear, 0600: copied by `join`, and backed up only under the recovery key
 //!   controller.crt   this controller's certificate                        its own
 //!   controller.key   in clear, 0600
 //!   past.json        whether it took part, and with which data: `rollback_guard.rs`
@@ -30,7 +30,7 @@ use rempart_identity::{Ca, Certificate, Credentials, Identity, IdentityError, Ke
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::recover::SealedKeys;
+use super::recover::{RootKey, SealedKeys};
 use super::rollback_guard::GUARD_FILE;
 use super::seal::{ROOT_BYTES, Sealer, UnsealError};
 use crate::auth::{AuthorityError, TokenAuthority};
@@ -293,6 +293,14 @@ impl ClusterDir {
     /// As [`open`](Self::open).
     pub fn ca_sha256(&self) -> Result<String, PkiError> {
         Ok(sha256_hex(&from_pem(&self.read(CA_CERTIFICATE)?)?))
+    }
+
+    /// Reads the root key.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    pub fn root_key(&self) -> Result<RootKey, PkiError> {
+        RootKey::parse(&self.secret(ROOT_KEY)?).map_err(|why| self.invalid_content(ROOT_KEY, why))
     }
 
     fn sealer(&self) -> Result<Sealer, PkiError> {

@@ -27,7 +27,7 @@ pub use cluster_dir::{ClusterDir, ClusterIdentity, ControllerKeys, DirOwner, Pki
 pub use enrolment::Enrolment;
 pub use join::{Membership, join};
 pub use peers::{PeerConnection, Peers};
-pub use recover::{RecoveredKeys, SealedKeys, recover};
+pub use recover::{RecoveredKeys, RootKey, SealedKeys, recover};
 pub use renewal::run as keep_certificate;
 pub use rollback_guard::{RollbackError, RollbackGuard};
 pub use seal::Sealer;

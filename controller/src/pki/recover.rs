@@ -1,4 +1,4 @@
-//! Recovers the cluster's keys from a backup, using the root key, which is stored separately.
+//! Recovers the cluster's keys from a backup, using the root key.
 
 use std::path::Path;
 use std::time::Duration;
@@ -26,6 +26,41 @@ pub struct SealedKeys {
     pub issuer_key: String,
 }
 
+/// The key from which a cluster derives all others.
+pub struct RootKey {
+    bytes: Vec<u8>,
+    sealer: Sealer,
+}
+
+impl RootKey {
+    /// Reads a file such as `root.key`.
+    ///
+    /// # Errors
+    /// When the file is not readable by its owner alone, or holds no root key.
+    pub fn read(path: &Path) -> Result<RootKey, PkiError> {
+        RootKey::parse(&read_secret(path)?).map_err(|why| PkiError::Content { path: path.to_owned(), why })
+    }
+
+    /// Parses the content of such a file.
+    ///
+    /// # Errors
+    /// When it is no root key.
+    pub fn parse(text: &[u8]) -> Result<RootKey, String> {
+        let bytes = STANDARD.decode(text.trim_ascii()).map_err(|_| "invalid base64".to_owned())?;
+        Ok(RootKey { sealer: Sealer::new(&bytes)?, bytes })
+    }
+
+    /// Returns the content of its file.
+    pub fn to_text(&self) -> String {
+        STANDARD.encode(&self.bytes)
+    }
+
+    /// Returns the derived keys.
+    pub fn sealer(&self) -> &Sealer {
+        &self.sealer
+    }
+}
+
 /// Keys that were opened, and belong together.
 pub struct RecoveredKeys {
     ca: Ca,
@@ -34,19 +69,17 @@ pub struct RecoveredKeys {
     pub sealer: Sealer,
 }
 
-/// Opens the keys of `cluster` with the root key in a file.
+/// Opens the keys of `cluster`.
 ///
 /// # Errors
-/// When the file is not readable by its owner alone, or belongs to another cluster.
+/// When the root key belongs to another cluster.
 pub fn recover(
     cluster: ClusterIdentity,
     sealed: &SealedKeys,
-    root_key: &Path,
+    root: RootKey,
 ) -> Result<RecoveredKeys, PkiError> {
-    let bad = |why: String| PkiError::Content { path: root_key.to_owned(), why };
-    let root_text = String::from_utf8(read_secret(root_key)?).map_err(|_| bad("invalid UTF-8".to_owned()))?;
-    let root = STANDARD.decode(root_text.trim_ascii()).map_err(|_| bad("invalid base64".to_owned()))?;
-    let sealer = Sealer::new(&root).map_err(bad)?;
+    let root_key = root.to_text();
+    let sealer = root.sealer;
     let open = |name: &str, text: &str| {
         let sealed = STANDARD.decode(text).unwrap_or_default();
         sealer.open_file(name, &sealed)
@@ -55,7 +88,6 @@ pub fn recover(
     let ca = Ca::open(from_pem(&sealed.ca_certificate)?, ca_key)?;
     TokenAuthority::from_pkcs8(&open(ISSUER_KEY, &sealed.issuer_key)?)?;
     let SealedKeys { ca_certificate, ca_key, issuer_key } = sealed.clone();
-    let root_key = STANDARD.encode(root);
     Ok(RecoveredKeys {
         ca,
         shared: SharedKeys { cluster, ca_certificate, ca_key, issuer_key, root_key },

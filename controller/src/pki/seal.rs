@@ -18,6 +18,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rempart_api::Urn;
 use rempart_model::{CustomerKey, Object, SEALED_PREFIX, Spec};
+use rempart_vault::key::Identity;
 use rempart_vault::seal::HostKeys;
 use uuid::Uuid;
 
@@ -47,6 +48,7 @@ pub struct Sealer {
     tpms: hmac::Key,
     s3_keys: hmac::Key,
     checkpoints: [u8; ROOT_BYTES],
+    recovery: [u8; ROOT_BYTES],
 }
 
 impl std::fmt::Debug for Sealer {
@@ -102,6 +104,7 @@ impl Sealer {
                 tpms: hmac::Key::new(hmac::HMAC_SHA256, &derived("TPM states")?),
                 s3_keys: hmac::Key::new(hmac::HMAC_SHA256, &derived("S3 secret keys")?),
                 checkpoints: derived("audit checkpoints")?,
+                recovery: derived("recovery key")?,
             })
         };
         keys().ok_or_else(|| "cannot derive keys from the root key".to_owned())
@@ -147,6 +150,11 @@ impl Sealer {
     /// Returns the seed of the key that signs the checkpoints of the audit trail.
     pub fn checkpoint_seed(&self) -> &[u8; ROOT_BYTES] {
         &self.checkpoints
+    }
+
+    /// Returns the key in the recovery kit, which decrypts the backups of the control plane in the backup targets.
+    pub fn recovery_key(&self) -> Identity {
+        Identity::from_bytes(self.recovery)
     }
 
     /// Derives the code that confirms the address of a notification channel. Its 64 bits are too many to guess through the API.

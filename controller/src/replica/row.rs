@@ -273,6 +273,11 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
             }
             _ => return None,
         },
+        Command::Recovery(command) => match &**command {
+            rempart_model::RecoveryCommand::FetchKit(_) => ("fetch-recovery-kit", "cluster".to_owned()),
+            rempart_model::RecoveryCommand::RequestBackup => ("back-up", "cluster".to_owned()),
+            rempart_model::RecoveryCommand::Attempted(..) => return None,
+        },
         Command::Billing(BillingCommand::Tick)
         | Command::Notification(_)
         | Command::ObjectStorage(_)

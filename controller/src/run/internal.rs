@@ -16,6 +16,7 @@ use crate::fleet::Fleet;
 use crate::instance_metrics::MetricsStore;
 use crate::pki::{self, Enrolment};
 use crate::raft::{self, Node};
+use crate::recovery::Relays;
 use crate::replica::Replica;
 use crate::service::Service;
 use crate::volume_backups::BackupDispatcher;
@@ -28,6 +29,7 @@ pub(super) struct InternalServices {
     pub(super) fleet: Fleet,
     pub(super) blobs: Blobs,
     pub(super) volume_backups: BackupDispatcher,
+    pub(super) relays: Relays,
     pub(super) consoles: console::Server,
     pub(super) history: HistoryServer<history::Server>,
     pub(super) metrics: MetricsStore,
@@ -48,6 +50,7 @@ pub(super) async fn serve_internal(
         fleet,
         blobs,
         volume_backups,
+        relays,
         consoles,
         history,
         metrics,
@@ -86,6 +89,7 @@ pub(super) async fn serve_internal(
         .add_service(fleet.server())
         .add_service(blobs.server())
         .add_service(volume_backups.server())
+        .add_service(relays.server())
         .add_service(consoles.for_agents())
         .add_service(consoles.for_replicas())
         .add_service(enrolment.server())

@@ -18,6 +18,7 @@ use crate::console::{self, Consoles};
 use crate::fleet::{DeadHostTime, Fleet};
 use crate::instance_metrics::MetricsStore;
 use crate::pki::Enrolment;
+use crate::recovery::{KitIssuer, Relays};
 use crate::service::{Observations, Service, Settings as ServiceSettings};
 use crate::statements::Statements;
 use crate::store::projection::{Health, Projection};
@@ -32,6 +33,7 @@ pub(super) struct Services {
     pub(super) enrolment: Enrolment,
     pub(super) blobs: Blobs,
     pub(super) volume_backups: BackupDispatcher,
+    pub(super) relays: Relays,
     pub(super) consoles: Consoles,
     /// Settings of the REST API.
     pub(super) http: Arc<http::HttpSettings>,
@@ -145,6 +147,7 @@ impl Services {
             authenticator: authenticator.clone(),
             service: service.clone(),
             backups,
+            kits: KitIssuer(keys.sealer.clone()),
             audit_tree: AuditTree::new(
                 audit_trail.clone(),
                 service.clone(),
@@ -188,6 +191,7 @@ impl Services {
             blobs,
             volume_backups: BackupDispatcher::new(node.clone(), replica.clone(), keys.sealer.clone()),
             consoles,
+            relays: Relays::new(node.clone()),
             http,
             missing_history,
             held_up,

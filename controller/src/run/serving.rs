@@ -32,6 +32,7 @@ use crate::object_gateway::GatewayClients;
 use crate::pki::{self, ClusterDir, Peers, RollbackGuard};
 use crate::raft::Node;
 use crate::reconcile::{self, FoundingSettings};
+use crate::recovery::BackupScheduler;
 use crate::replica::Replica;
 use crate::sole_copies::SoleCopies;
 use crate::store::Store;
@@ -63,6 +64,7 @@ impl RunningController {
     /// Answers on all listeners, takes part in consensus, and starts the background tasks.
     pub(super) fn start(
         settings: &RunArgs,
+        explicit_settings: toml::Table,
         core: Core,
         services: Services,
         listeners: Listeners,
@@ -108,6 +110,17 @@ impl RunningController {
         background
             .spawn("notifier", notifier(settings, &node, &replica, &services, keys.sealer.clone()).run());
         background.spawn("backup dispatcher", services.volume_backups.clone().run());
+        let scheduler = BackupScheduler {
+            node: node.clone(),
+            replica: replica.clone(),
+            backups: services.http.backups.clone(),
+            blobs: services.blobs.clone(),
+            relays: services.relays.clone(),
+            cluster_dir: cluster_dir.clone(),
+            sealer: keys.sealer.clone(),
+            settings: explicit_settings,
+        };
+        background.spawn("control plane backups", scheduler.run());
         background.spawn("metrics sweeper", services.http.metrics.clone().sweep_forever());
         let machine =
             ServerMonitor { data_dir: settings.data_dir.clone(), credentials: keys.credentials.clone(), web };
@@ -209,6 +222,7 @@ fn listen(
         fleet: services.fleet.clone(),
         blobs: services.blobs.clone(),
         volume_backups: services.volume_backups.clone(),
+        relays: services.relays.clone(),
         consoles: services.consoles.server(),
         history: history::server(core.store.clone()),
         metrics: services.http.metrics.clone(),

@@ -9,8 +9,8 @@ use std::time::Duration;
 use rempart_api::billing::{Month, Treatment};
 use rempart_api::cluster::{ExposureReport, MachineReport, ReplicaList};
 use rempart_model::{
-    AuditCommand, ClusterVersion, Command, Envelope, Message, NetworkCommand, Refusal, RefusalClass,
-    ReplicaCommand, ReplicaIntent, ResumeCommand, State, message,
+    AuditCommand, ClusterVersion, Command, Envelope, Message, NetworkCommand, RecoveryCommand, Refusal,
+    RefusalClass, ReplicaCommand, ReplicaIntent, ResumeCommand, State, message,
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -75,6 +75,8 @@ pub enum ClusterCall {
     CloseMonth(Month, Treatment),
     /// Adds to the audit trail, on behalf of a controller. No route lets a client choose this call.
     Audit(Box<AuditCommand>),
+    /// Records that the caller receives the recovery kit, or requests a backup to the backup targets.
+    Recovery(Box<RecoveryCommand>),
     /// Lets a restored cluster accept writes again.
     Resume {
         /// Hosts that are not waited for.
@@ -218,6 +220,9 @@ impl Service {
         match &request.call {
             ClusterCall::Audit(command) => {
                 self.propose_change(request, Command::Audit(command.clone())).await
+            }
+            ClusterCall::Recovery(command) => {
+                self.propose_change(request, Command::Recovery(command.clone())).await
             }
             ClusterCall::List => Ok(ClusterReply::Replicas(self.replicas(&state).await.into())),
             ClusterCall::Resume { without } => {

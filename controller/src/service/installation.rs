@@ -132,6 +132,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
     let failover = failover_capacity(state);
     let fence_obstacles: Vec<_> =
         state.hosts().filter_map(|(host, _)| Some((host, state.fence_obstacle(host)?))).collect();
+    let recovery = state.recovery_status(now);
     let facts = findings::FindingInputs {
         now,
         list: &list,
@@ -142,6 +143,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         pending_routes: &Vec::from_iter(state.pending_routes()),
         provider_problems: &state.provider_network_problems(),
         failover: &failover,
+        recovery: recovery.as_ref(),
         fence_obstacles: &fence_obstacles,
         outdated_hosts: &Vec::from_iter(state.outdated_hosts().map(str::to_owned)),
         feature_gaps: &state.feature_gaps(),
@@ -174,6 +176,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         overdue,
         pools,
         failover: (failover.instances > 0).then_some(failover),
+        recovery,
     }
 }
 

@@ -20,6 +20,8 @@ const CLI: &str = "/usr/bin/rempart";
 /// The CLI's exit code for an unreachable or untrusted server.
 const UNREACHABLE: i32 = 5;
 
+/// The default name of the first tenant.
+const FIRST_TENANT: &str = "main";
 /// The first tenant's workspace.
 const WORKSPACE: &str = "default";
 const JOIN_TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
@@ -53,14 +55,7 @@ pub(super) fn run_guests(installed: &RunArgs, server: &ServerOptions) -> anyhow:
 
 /// Gives root a context of the command line, and the first tenant, which the operator owns.
 pub(super) fn set_up_operator(installed: &RunArgs, tenant: &str) -> anyhow::Result<()> {
-    let (Some(url), Some(operator)) = (&installed.public_url, installed.operators.first()) else {
-        return Ok(());
-    };
-    if !Path::new(CLI).exists() {
-        return print_line(&format!("Rempart is running at {url}. Install the package rempart to use it."));
-    }
-    let dir = ClusterDir::new(&installed.cluster_dir);
-    let token = dir.issuer()?.issue(TokenAudience::Api, operator, OPERATOR_TOKEN_LIFETIME)?;
+    let Some((url, operator, token)) = operator_access(installed)? else { return Ok(()) };
     if !add_context(installed, url, tenant, &token)? {
         let tenant_of_operator = serde_json::json!({
             "metadata": { "kind": "tenant", "name": tenant },
@@ -80,6 +75,38 @@ pub(super) fn set_up_operator(installed: &RunArgs, tenant: &str) -> anyhow::Resu
     print_line(&format!(
         "Rempart is running at {url}. You are its operator and own the tenant {tenant}. Try: rempart hosts\nTo open the web \
          console: rempart web"
+    ))
+}
+
+/// Gives root a context of the command line for a recovered cluster, which has its tenants already.
+pub(super) fn set_up_recovered_operator(installed: &RunArgs) -> anyhow::Result<()> {
+    let Some((url, _, token)) = operator_access(installed)? else { return Ok(()) };
+    add_context(installed, url, FIRST_TENANT, &token)?;
+    print_line(&format!("Rempart is running at {url}, and you are its operator."))
+}
+
+/// Returns the API's URL, the first operator and a token for it, if the CLI can use them.
+fn operator_access(installed: &RunArgs) -> anyhow::Result<Option<(&str, &str, String)>> {
+    let (Some(url), Some(operator)) = (&installed.public_url, installed.operators.first()) else {
+        return Ok(None);
+    };
+    if !Path::new(CLI).exists() {
+        print_line(&format!("Rempart is running at {url}. Install the package rempart to use it."))?;
+        return Ok(None);
+    }
+    let dir = ClusterDir::new(&installed.cluster_dir);
+    Ok(Some((url, operator, dir.issuer()?.issue(TokenAudience::Api, operator, OPERATOR_TOKEN_LIFETIME)?)))
+}
+
+/// Tells the operator to take the first recovery kit away, unless that was done.
+pub(super) fn print_kit_location(kit: &Path) -> anyhow::Result<()> {
+    if !kit.exists() {
+        return Ok(());
+    }
+    print_line(&format!(
+        "\nMove the recovery kit {} to a safe place away from these servers. Without it, no backup can be read after they are \
+         lost. The control plane backs itself up daily as soon as there is a backup target: rempart status shows what is missing.",
+        kit.display()
     ))
 }
 

@@ -141,7 +141,7 @@ impl<'a> BackupDescriptor<'a> {
         let target = self.state.get(&self.detail.target_urn());
         let target = target.ok_or_else(|| Status::not_found("the backup target was deleted"))?;
         Ok(wire::Vault {
-            place: Some(location(self.state, self.sealer, target)?),
+            place: Some(place_of(self.state, self.sealer, target)?),
             workspace_uid: self.workspace.to_string(),
             volume_uid: disk.volume_uid.to_string(),
             recipient: keys.recipient.0.to_vec(),
@@ -160,13 +160,14 @@ pub(super) fn probe(state: &State, sealer: &Sealer, target: &Object) -> Result<w
     Ok(wire::Probe {
         target_uid: target.uid.to_string(),
         version: target.resource_version,
-        place: Some(location(state, sealer, target)?),
+        place: Some(place_of(state, sealer, target)?),
         scan: needs_scan(state, target),
         workspace_uid: workspace.map(|workspace| workspace.uid.to_string()).unwrap_or_default(),
     })
 }
 
-fn location(state: &State, sealer: &Sealer, target: &Object) -> Result<wire::Place, Status> {
+/// Describes a target or bucket, with its secret in clear.
+pub(crate) fn place_of(state: &State, sealer: &Sealer, target: &Object) -> Result<wire::Place, Status> {
     let clear = sealer.open(target).map_err(internal)?;
     let spec = match &clear.spec {
         Spec::BackupTarget(spec) => (**spec).clone(),

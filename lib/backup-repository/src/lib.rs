@@ -36,6 +36,8 @@ pub use restore::Archive;
 pub use store::{Store, StoreError};
 pub use take::{BackupOutcome, Lineage, SourceDisk};
 
+/// The directory of a backup target that holds the backups of the control plane, beside those of workspaces.
+pub const CONTROL_PLANE: &str = "control-plane";
 /// Size of a chunk in bytes. The last chunk of a disk may be smaller.
 pub const CHUNK_BYTES: usize = 4 << 20;
 /// Maximum size of the UEFI variable store of a backup, which is stored as one chunk.

@@ -109,12 +109,18 @@ impl Store {
     }
 
     /// Writes a file atomically, replacing any existing one.
-    pub(crate) async fn put(&self, path: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
+    ///
+    /// # Errors
+    /// When the directory or bucket fails.
+    pub async fn put(&self, path: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
         either!(self, put, path, bytes)
     }
 
     /// Reads a file. Returns `None` if it does not exist.
-    pub(crate) async fn get(&self, path: &str) -> Result<Option<Vec<u8>>, StoreError> {
+    ///
+    /// # Errors
+    /// When the directory or bucket fails.
+    pub async fn get(&self, path: &str) -> Result<Option<Vec<u8>>, StoreError> {
         either!(self, get, path, u64::MAX)
     }
 
@@ -128,7 +134,10 @@ impl Store {
     }
 
     /// Deletes files, in batches where the store can. Missing files are no error.
-    pub(crate) async fn delete_all(&self, paths: Vec<String>) -> Result<(), StoreError> {
+    ///
+    /// # Errors
+    /// When the directory or bucket fails.
+    pub async fn delete_all(&self, paths: Vec<String>) -> Result<(), StoreError> {
         let paths: Vec<_> = paths.into_iter().map(|path| format!("{}{path}", self.prefix)).collect();
         if paths.is_empty() {
             return Ok(());
@@ -169,8 +178,19 @@ impl Store {
         Ok(found)
     }
 
+    /// Returns the paths of all files below `path`, relative to this store.
+    ///
+    /// # Errors
+    /// When the directory or bucket fails.
+    pub async fn paths_below(&self, path: &str) -> Result<Vec<String>, StoreError> {
+        Ok(self.list(path).await?.into_iter().map(|entry| entry.path).collect())
+    }
+
     /// Returns the names of the immediate subdirectories.
-    pub(crate) async fn directories(&self) -> Result<Vec<String>, StoreError> {
+    ///
+    /// # Errors
+    /// When the directory or bucket fails.
+    pub async fn directories(&self) -> Result<Vec<String>, StoreError> {
         either!(self, directories, "")
     }
 }

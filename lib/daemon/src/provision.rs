@@ -135,18 +135,25 @@ pub fn address_towards(controllers: &[String]) -> Result<IpAddr, String> {
     ))
 }
 
-/// Creates a settings file, which must not exist yet.
+/// Creates a settings file, which must not exist yet. Settings can be secret, so only root and the daemon's `group` may read it.
 ///
 /// # Errors
 /// When it cannot be written.
-pub fn write_settings(path: &Path, written_by: &str, settings: &toml::Table) -> io::Result<()> {
+pub fn write_settings(
+    path: &Path,
+    written_by: &str,
+    settings: &toml::Table,
+    group: Option<u32>,
+) -> io::Result<()> {
     let text = format!("# Written by `{written_by}`. For all settings, see `config reference`.\n{settings}");
     let with_path = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
     if let Some(parent) = path.parent() {
         std::fs::create_dir_all(parent).map_err(with_path)?;
     }
     let mut file =
-        std::fs::OpenOptions::new().write(true).create_new(true).mode(0o644).open(path).map_err(with_path)?;
+        std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(with_path)?;
+    std::os::unix::fs::fchown(&file, None, group).map_err(with_path)?;
+    file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o640)).map_err(with_path)?;
     file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(with_path)
 }
 
@@ -193,9 +200,9 @@ mod tests {
         let mut settings = toml::Table::new();
         settings.insert("host".to_owned(), "a \"b\"\\".into());
         settings.insert("controllers".to_owned(), vec!["a:1", "b:2"].into());
-        write_settings(&path, "rempart-agent join", &settings).expect("written");
+        write_settings(&path, "rempart-agent join", &settings, None).expect("written");
         let text = std::fs::read_to_string(&path).expect("the file exists");
         assert_eq!(text.parse::<toml::Table>().expect("TOML"), settings);
-        assert!(write_settings(&path, "rempart-agent join", &settings).is_err());
+        assert!(write_settings(&path, "rempart-agent join", &settings, None).is_err());
     }
 }

@@ -49,14 +49,24 @@ pub enum Invocation<T> {
 }
 
 /// The source of each setting, for errors that are detected after loading.
-#[derive(Debug, Default, Clone)]
-pub struct Sources(Vec<(String, String)>);
+#[derive(Default, Clone)]
+pub struct Sources {
+    locations: Vec<(String, String)>,
+    /// The settings that do not have their defaults, as a settings file would hold them. Some are secret.
+    pub explicit: toml::Table,
+}
+
+impl std::fmt::Debug for Sources {
+    fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.locations.fmt(to)
+    }
+}
 
 impl Sources {
     /// Describes the source of the setting `key`, for example `/etc/rempart/agent.toml:3: zone`.
     #[must_use]
     pub fn location(&self, key: &str) -> String {
-        match self.0.iter().find(|(known, _)| known == key) {
+        match self.locations.iter().find(|(known, _)| known == key) {
             Some((_, location)) => location.clone(),
             None => key.to_owned(),
         }
@@ -311,7 +321,25 @@ fn sources(matches: &ArgMatches, settings: &[Arg], entries: &[Entry], program: P
         };
         (key.to_owned(), location)
     };
-    Sources(settings.iter().map(locate).collect())
+    let locations = Vec::from_iter(settings.iter().map(locate));
+    let mut explicit = toml::Table::new();
+    for (setting, (key, location)) in settings.iter().zip(&locations) {
+        if location != key {
+            explicit.insert(key.clone(), toml_value(matches, setting));
+        }
+    }
+    Sources { locations, explicit }
+}
+
+fn toml_value(matches: &ArgMatches, setting: &Arg) -> toml::Value {
+    let id = setting.get_id().as_str();
+    if is_switch(setting) {
+        return matches.get_flag(id).into();
+    }
+    let values = Vec::from_iter(
+        matches.get_raw(id).into_iter().flatten().map(|value| value.to_string_lossy().into_owned()),
+    );
+    if file::is_list(setting) { values.into() } else { values.concat().into() }
 }
 
 /// Formats the location of the byte offset `at` as `file:line`.

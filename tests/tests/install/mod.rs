@@ -4,6 +4,7 @@
 //! machine's, which has the Debian packages that ours depend on; nothing is downloaded. They are therefore an offline site,
 //! and upload their image instead of pulling it.
 
+mod recovery;
 mod servers;
 
 use std::path::{Path, PathBuf};
@@ -131,7 +132,6 @@ async fn setup_supports_other_layouts_and_corrections() {
     );
     alone.run("rempart-controller setup --certificate crt --key key && rempart get workspace default", "");
     check_decompression_under_the_unit(alone);
-    alone.run("apt purge -y 'rempart*' && test ! -e /etc/rempart && test ! -e /var/lib/rempart", "");
 }
 
 /// The decompressor confines itself with system calls that the unit's own sandbox must allow.

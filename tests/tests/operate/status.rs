@@ -34,9 +34,9 @@ pub(crate) fn symptoms(status: &Value) -> Vec<&str> {
     findings.filter(|one| one["urgency"] != "note").filter_map(|one| one["symptom"].as_str()).collect()
 }
 
-/// Filters out symptoms caused by the test machine's disk.
+/// Filters out the symptoms of the test machine's disk, and those of a cluster whose simulated hosts reach no backup target.
 fn unexpected(mut symptoms: Vec<&str>) -> Vec<&str> {
-    symptoms.retain(|symptom| *symptom != "controller-disk");
+    symptoms.retain(|symptom| !["controller-disk", "control-plane-backup"].contains(symptom));
     symptoms
 }
 
@@ -57,6 +57,7 @@ async fn status_shows_failures_and_affected_tenants() {
     let spec = |zone| json!({ "spec": { "skuRef": "skus/d2xs", "zone": zone, "bootVolume": { "deviceRef": "block-storages/web" } } });
     alice.put(&instance("web"), &spec("a")).await.expect("an instance");
 
+    operator.recovery_kit().await.expect("a kit");
     until_some("the installation to be well", WAIT_TIMEOUT, || async {
         let status = json_of(&cluster, "operator", "status");
         let placed = status["instances"] == 1;
@@ -112,10 +113,10 @@ async fn status_shows_failures_and_affected_tenants() {
         if reported { Ok(()) } else { Err(status.to_string()) }
     })
     .await;
-    assert_eq!(well, [""; 0], "nothing is wrong yet");
+    assert_eq!(well, ["RempartControlPlaneBackupMissing"], "nothing else is wrong yet");
     assert_eq!(
         alerts(&cluster, dir.path(), killed).await,
-        ["RempartControllerDown", "RempartHostUnreachable"]
+        ["RempartControlPlaneBackupMissing", "RempartControllerDown", "RempartHostUnreachable"]
     );
 }
 

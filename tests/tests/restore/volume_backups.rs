@@ -53,5 +53,5 @@ pub(super) async fn check_backups_are_reconciled(lab: &Lab, backup_dir: &std::pa
     for name in ["deleted", "kept", "forgotten"] {
         delete(lab, name).await;
     }
-    assert_eq!(std::fs::read_dir(backup_dir).expect("a directory").count(), 0, "no file is left");
+    assert_eq!(rempart_tests::backup_workspaces(backup_dir), [""; 0], "no file is left");
 }

@@ -192,7 +192,12 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         | ("rempart.fleet", false, "migrations", "" | "/cancel") => AccessClass::Operators,
         ("rempart.fleet", false, "orphans", "" | "{id}/{repair}") => AccessClass::Operators,
         ("rempart.cluster", false, "replicas", "" | "{id}" | "{id}/lead") => AccessClass::Operators,
-        ("rempart.cluster", false, "backup" | "network" | "resume" | "status", "") => AccessClass::Operators,
+        (
+            "rempart.cluster",
+            false,
+            "backup" | "network" | "recovery-kit" | "resume" | "status" | "target-backups",
+            "",
+        ) => AccessClass::Operators,
         ("rempart.cluster", false, "network", "check") => AccessClass::Operators,
         ("rempart.fleet", false, "placements", "") => AccessClass::Operators,
         ("rempart.audit", false, "entries" | "tree" | "leaves", "") if path.contains("{tenant}") => {

@@ -171,6 +171,7 @@ const MODULES: &[(&str, &[&str])] = &[
             "auth",
             "console",
             "backup",
+            "recovery",
             "audit_trail",
             "statements",
             "instance_metrics",
@@ -182,6 +183,7 @@ const MODULES: &[(&str, &[&str])] = &[
     ("audit_trail", &["pki", "raft", "rate_limit", "replica", "service", "store"]),
     ("statements", &["replica", "service", "store"]),
     ("backup", &["service", "blob", "pki", "store", "raft", "replica"]),
+    ("recovery", &["backup", "blob", "pki", "raft", "replica", "volume_backups"]),
     ("console", &["service", "fleet", "pki", "raft", "replica", "auth"]),
     ("service", &["raft", "replica", "auth", "pki", "object_gateway"]),
     ("blob", &["pki", "service", "raft", "replica", "auth"]),
@@ -210,7 +212,7 @@ const MODULES: &[(&str, &[&str])] = &[
 ];
 
 /// The wiring modules. They may use any module, and no other module may use them.
-const WIRING: &[&str] = &["lib", "main", "bin", "config", "run", "setup", "simulation"];
+const WIRING: &[&str] = &["lib", "main", "bin", "config", "restoring", "run", "setup", "simulation"];
 
 const WHY_MODULES: &str = "calls go one way (http -> service -> replica -> raft, store; reconcile -> raft, fleet), so that each \
                            layer can change, and be tested, without those above it";

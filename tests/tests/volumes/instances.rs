@@ -44,7 +44,7 @@ async fn start_uefi_guest(lab: &Lab, name: &str) -> String {
 }
 
 /// The URL of an S3 server whose buckets are the directories in `root`.
-async fn s3(root: &Path) -> String {
+pub(super) async fn s3(root: &Path) -> String {
     let mut builder =
         s3s::service::S3ServiceBuilder::new(s3s_fs::FileSystem::new(root).expect("a directory"));
     builder.set_auth(s3s::auth::SimpleAuth::from_single("alice", "hush"));

@@ -16,6 +16,7 @@ mod pools;
 mod profiles;
 mod quiesce;
 mod random_operations;
+mod recovery_kit;
 mod rescue;
 mod streaming;
 mod tpm;
@@ -30,8 +31,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rempart_api::{Kind, Urn};
 use rempart_tests::{
-    Lab, WAIT_TIMEOUT, console, create_backup_target, create_sku, instance, sha256_of, stdout_of, until_some,
-    volume,
+    Lab, WAIT_TIMEOUT, backup_workspaces, console, create_backup_target, create_sku, instance, sha256_of,
+    stdout_of, until_some, volume,
 };
 use serde_json::{Value, json};
 
@@ -140,18 +141,11 @@ fn run(program: &str, arguments: &[&str]) -> String {
 
 /// The private key of the backups in `place`, as the operator gives it to their tenant.
 fn workspace_key(lab: &Lab, backup_dir: &std::path::Path) -> String {
-    let workspace =
-        std::fs::read_dir(backup_dir).expect("a directory").flatten().next().expect("backups").file_name();
+    let workspace = backup_workspaces(backup_dir).pop().expect("backups");
     let root_key = lab.cluster.layout.cluster_dir().join("root.key");
     run(
         "rempart-controller",
-        &[
-            "volume-key",
-            "--root-key",
-            &root_key.to_string_lossy(),
-            "--workspace",
-            &workspace.to_string_lossy(),
-        ],
+        &["volume-key", "--root-key", &root_key.to_string_lossy(), "--workspace", &workspace],
     )
 }
 

@@ -26,14 +26,8 @@ pub(super) async fn take(session: &Session<'_>, recipients: &[String], to: &Path
             Failure::usage("a backup cannot be written to standard output").next("Specify a file with --to")
         );
     }
-    if to.exists() {
-        return Err(Failure::usage(format!("{} already exists and will not be overwritten", to.display()))
-            .next("Specify another file with --to"));
-    }
     let operation = "take a backup";
-    // A temporary file, readable only by its owner and deleted unless it is persisted.
-    let part = tempfile::Builder::new().prefix(".rempart-backup-").tempfile_in(directory(to));
-    let mut part = part.map_err(|error| Failure::file("write", to, &error))?;
+    let mut part = create_private(to)?;
     let response = session.client.backup(recipients).await;
     let (summary, mut download) = response.map_err(|error| match error.status() {
         Some(503) => session.failed(operation, &error).next(
@@ -93,8 +87,18 @@ fn contents(summary: &BackupSummary, to: &Path, bytes: u64) -> Vec<String> {
     ]
 }
 
+/// Creates a temporary file for `to`, which is readable only by its owner and deleted unless it is persisted.
+pub(super) fn create_private(to: &Path) -> Result<NamedTempFile> {
+    if to.exists() {
+        return Err(Failure::usage(format!("{} already exists and will not be overwritten", to.display()))
+            .next("Specify another file with --to"));
+    }
+    let part = tempfile::Builder::new().prefix(".rempart-backup-").tempfile_in(directory(to));
+    part.map_err(|error| Failure::file("write", to, &error))
+}
+
 /// Syncs the file, then gives it its final name without overwriting an existing file.
-fn persist(part: NamedTempFile, to: &Path) -> io::Result<()> {
+pub(super) fn persist(part: NamedTempFile, to: &Path) -> io::Result<()> {
     part.as_file().sync_all()?;
     part.persist_noclobber(to)?;
     File::open(directory(to))?.sync_all()

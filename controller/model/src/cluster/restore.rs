@@ -45,6 +45,8 @@ impl State {
         core.version = core.version.max(ClusterVersion::NEWEST);
         // The old members are gone. `first_replica_id` excludes them all, including those that joined after the backup.
         core.replicas = Arc::default();
+        // Every backup target gets a backup of the new incarnation as soon as it resumes.
+        Arc::make_mut(&mut core.recovery).attempts.clear();
         let (taken_at, restored_at, clock) =
             (from.taken_at.max(self.core.clock), from.restored_at, core.clock);
         core.restored = Some(Arc::new(RestoreState { opened_at: None, hosts: BTreeMap::new(), ..from }));

@@ -1,3 +1,4 @@
+mod recovery;
 mod region;
 mod replicas;
 mod upgrade;

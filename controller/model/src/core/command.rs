@@ -14,6 +14,7 @@ pub(crate) mod network;
 mod notifications;
 mod object_storage;
 mod orphans;
+mod recovery;
 mod replicas;
 mod reports;
 pub(crate) mod sessions;
@@ -40,7 +41,8 @@ pub use migration::{MigrationCommand, MigrationEvent, MigrationReport};
 pub use notifications::{NotificationCommand, NotificationStep};
 pub use object_storage::{ObjectStorageCommand, ObjectStorageEvent};
 pub use orphans::{AdoptCommand, OrphanAction, OrphanCommand, ReleaseCommand};
-pub use replicas::{AgreedDigest, DigestCommand, UpgradeCommand};
+pub use recovery::{BackupAttempt, FetchedKit, RecoveryCommand, RecoveryState, StoredControlPlane};
+pub use replicas::{AgreedDigest, DigestCommand, ReplicaCommand, ReplicaIntent, UpgradeCommand};
 pub use reports::{
     BackupCommand, BackupEvent, InstanceReport, ObjectReport, ReportCommand, SnapshotsReport, TakenSnapshot,
     VolumeReport,
@@ -136,6 +138,8 @@ pub enum Command {
     ObjectStorage(Box<ObjectStorageCommand>),
     /// Record refused requests, a checkpoint of the audit trail, or the progress of its stream.
     Audit(Box<AuditCommand>),
+    /// Request or record a backup of the control plane in the backup targets, or hand out the recovery kit.
+    Recovery(Box<RecoveryCommand>),
 }
 
 /// See [`Command::Found`].
@@ -296,29 +300,6 @@ pub struct PlaceCommand {
 pub struct WindDownCommand {
     /// Name of the tenant.
     pub tenant: String,
-}
-
-/// See [`Command::Replica`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct ReplicaCommand {
-    /// Id of the controller.
-    pub replica_id: u64,
-    /// The requested membership change.
-    pub intent: ReplicaIntent,
-}
-
-/// A membership change that an operator requested for a controller.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub enum ReplicaIntent {
-    /// Become a voter.
-    Join {
-        /// The address on which it listens for peers: `host:port`.
-        address: String,
-    },
-    /// Leave permanently. The id is never reused, because the promises it made as a voter would be lost.
-    Leave,
 }
 
 /// See [`Command::Compare`].

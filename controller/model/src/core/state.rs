@@ -25,9 +25,9 @@ use uuid::Uuid;
 
 use super::answer::{Outcome, RecordedAnswer};
 use super::capacity::{Allocation, AntiAffinityGroup, CapacityKey, frees_capacity};
-use super::command::AuditState;
 use super::command::ReplicaIntent;
 use super::command::network::FleetNetworkState;
+use super::command::{AuditState, RecoveryState};
 use super::object::{Detail, HostCredential, MeteredPeriod, Object, SnapshotVolume};
 use super::planted::planted;
 use super::spec::{Link, LinkStrength};
@@ -100,6 +100,9 @@ pub struct CoreState {
     /// The progress of signing and streaming the audit trail. Recorded from cluster version 6 on.
     #[serde(skip_serializing_if = "AuditState::is_empty", default)]
     pub audit: Arc<AuditState>,
+    /// The backups of the control plane in the backup targets, and the recovery kit. Recorded from cluster version 7 on.
+    #[serde(skip_serializing_if = "RecoveryState::is_empty", default)]
+    pub recovery: Arc<RecoveryState>,
 }
 
 /// The requested membership of each controller.

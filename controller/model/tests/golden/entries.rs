@@ -75,6 +75,7 @@ labels!(command_label, COMMANDS, Command {
     Session => "session",
     Billing => "billing",
     Audit => "audit",
+    Recovery => "recovery",
     Notification => "notification",
     ObjectStorage => "object-storage",
     Member => "member",
@@ -434,6 +435,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::notifications::commands())
         .chain(crate::object_storage::commands())
         .chain(crate::audit::commands())
+        .chain(crate::recovery::commands())
         .map(envelope)
         .collect()
 }

@@ -24,6 +24,7 @@ mod notifications;
 mod object_storage;
 mod provider_networks;
 mod proxies;
+mod recovery;
 mod rows;
 mod sessions;
 mod tpms;

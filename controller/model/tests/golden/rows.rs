@@ -112,6 +112,7 @@ fn golden_cores_round_trip() {
         network: Arc::default(),
         metered: None,
         audit: Arc::default(),
+        recovery: Arc::default(),
     };
     let redeemed = Arc::new([(uuid(6), time(600))].into());
     let used = CoreState { redeemed, ..core.clone() };
@@ -125,6 +126,7 @@ fn golden_cores_round_trip() {
     let default_skus = Arc::new([Urn::in_tenant(Kind::StorageSku, "public", "le500")].into());
     let defaults = CoreState { version: ClusterVersion(4), default_skus, ..core.clone() };
     let label = |core: &CoreState| match core {
+        CoreState { recovery, .. } if recovery.kit.is_some() => "recovery".to_owned(),
         CoreState { audit, .. } if audit.checkpoint.is_some() => "audit".to_owned(),
         CoreState { metered: Some(_), .. } => "metered".to_owned(),
         CoreState { network, .. } if network.policy.is_some() => "network".to_owned(),
@@ -154,6 +156,7 @@ fn golden_cores_round_trip() {
             crate::metering::core(),
             crate::metering::closed_core(),
             crate::audit::core(),
+            crate::recovery::core(),
         ],
         label,
         &labels,

@@ -308,6 +308,7 @@ impl Log {
                 | Command::Billing(_)
                 | Command::Notification(_)
                 | Command::ObjectStorage(_)
+                | Command::Recovery(_)
                 | Command::Audit(_),
             ) => note("fill"),
             (Ok(_), Command::Revert(_)) => note("revert"),

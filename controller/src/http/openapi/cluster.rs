@@ -4,6 +4,7 @@ use rempart_api::cluster::{
     BACKUP_HEADER, BackupRequest, PROVIDER, Replica, ReplicaList, ReplicaSpec, ResumeRequest,
 };
 use rempart_api::fleet_network::{self, FleetNetwork, NetworkPolicyChange};
+use rempart_api::recovery::{self, RecoveryKitFile};
 use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
 
@@ -73,4 +74,17 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
     let mut backup = operation("backUpCluster", "Back up the control plane (operators)", answers);
     backup["requestBody"] = json(schemas.subschema_for::<BackupRequest>().to_value());
     paths.insert(BACKUP.to_owned(), json!({ "post": backup }));
+    let _ = schemas.subschema_for::<RecoveryKitFile>();
+    let kit = operation(
+        "fetchRecoveryKit",
+        "Fetch the recovery kit, which gives access to all backups (operators)",
+        respond_with("The kit; the audit trail records who has fetched it", "RecoveryKitFile"),
+    );
+    paths.insert(recovery::KIT.to_owned(), json!({ "post": kit }));
+    let start = operation(
+        "backUpClusterToTargets",
+        "Back up the control plane to every backup target now (operators)",
+        responses(&[("202", "The request was accepted; the installation's status shows the outcomes", None)]),
+    );
+    paths.insert(recovery::BACKUPS.to_owned(), json!({ "post": start }));
 }

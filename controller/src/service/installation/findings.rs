@@ -21,6 +21,7 @@ mod gpus;
 mod migrations;
 mod network;
 mod object_storage;
+mod recovery;
 mod storage_pools;
 
 pub(super) use object_storage::ObjectStorageFacts;
@@ -39,6 +40,8 @@ pub(super) struct FindingInputs<'a> {
     pub(super) provider_problems: &'a [(String, Message)],
     /// The ability to absorb the loss of a host.
     pub(super) failover: &'a rempart_api::failover::FailoverCapacity,
+    /// The readiness for the loss of all controllers.
+    pub(super) recovery: Option<&'a rempart_api::recovery::RecoveryStatus>,
     /// The hosts that the leader fails to fence, each with the reason.
     pub(super) fence_obstacles: &'a [(&'a str, &'a rempart_model::FenceObstacle)],
     /// The hosts whose agents lack some feature.
@@ -83,6 +86,7 @@ pub(super) fn collect(facts: &FindingInputs<'_>) -> Vec<Finding> {
     migrations::check_drains(facts, &mut findings);
     migrations::check_deadlines(facts, &mut findings);
     check_resources(facts, &mut findings);
+    recovery::check(facts, &mut findings);
     findings.sort_by_key(|finding| finding.urgency);
     findings
 }

@@ -59,13 +59,17 @@ fn values(setting: &Arg, value: &DeValue<'_>) -> Result<Vec<String>, String> {
             _ => Err("expected true or false".to_owned()),
         };
     }
-    let is_list =
-        setting.get_value_delimiter().is_some() || matches!(setting.get_action(), ArgAction::Append);
     match value {
-        DeValue::Array(items) if is_list => items.iter().map(|item| scalar(item.get_ref())).collect(),
+        DeValue::Array(items) if is_list(setting) => {
+            items.iter().map(|item| scalar(item.get_ref())).collect()
+        }
         DeValue::Array(_) => Err("expected a single value, not a list".to_owned()),
         one => Ok(vec![scalar(one)?]),
     }
+}
+
+pub(super) fn is_list(setting: &Arg) -> bool {
+    setting.get_value_delimiter().is_some() || matches!(setting.get_action(), ArgAction::Append)
 }
 
 fn scalar(value: &DeValue<'_>) -> Result<String, String> {

@@ -59,6 +59,9 @@ export const region = {
   downloadBackup: "Download backup",
   recipients: "Encryption keys",
   clusterBackupHint: "One age public key per line. The backup contains the control plane’s state, not volume data.",
+  downloadKit: "Download the recovery kit",
+  kitHint:
+    "This file recovers the installation from a backup target if all controllers are lost. It gives access to all backups: keep it in a safe place, away from these servers.",
   clusterVersion: (version: number) => `Cluster version ${version}`,
   controllerRoles: { leader: "leader", voter: "voter", joining: "joining", leaving: "leaving" },
   controllerUnreachable: "unreachable",

@@ -64,6 +64,9 @@ export const region: typeof en = {
   recipients: "Clés de chiffrement",
   clusterBackupHint:
     "Une clé publique age par ligne. La sauvegarde contient l’état du plan de contrôle, mais pas les données des volumes.",
+  downloadKit: "Télécharger le kit de reprise",
+  kitHint:
+    "Ce fichier permet de rétablir l’installation à partir d’une cible de sauvegarde si tous les contrôleurs sont perdus. Il donne accès à toutes les sauvegardes : conservez-le en lieu sûr, hors de ces serveurs.",
   clusterVersion: (version: number) => `Version du cluster : ${version}`,
   controllerRoles: { leader: "leader", voter: "votant", joining: "ajout en cours", leaving: "retrait en cours" },
   controllerUnreachable: "injoignable",

@@ -1,7 +1,7 @@
-// Downloads a backup of the control plane, which is encrypted before it leaves the controller.
+// Downloads the recovery kit, or a backup of the control plane, which is encrypted before it leaves the controller.
 
 import { useState } from "preact/hooks";
-import { problemOf } from "../../api/call";
+import { call, problemOf } from "../../api/call";
 import { DialogButton } from "../../components/dialog";
 import { command } from "../../components/commands";
 import { TextArea } from "../../components/field";
@@ -9,6 +9,7 @@ import { download } from "../../components/download";
 import { t } from "../../locales/region";
 
 const PATH = "/providers/rempart.cluster/v1/backup";
+const KIT_REQUEST = { method: "POST", path: "/providers/rempart.cluster/v1/recovery-kit" } as const;
 
 async function downloadBackup(recipients: string[]): Promise<void> {
   const headers = { "x-rempart-web": "1", "content-type": "application/json" };
@@ -38,6 +39,23 @@ export function ClusterBackup() {
       task={() => downloadBackup(recipients)}
     >
       <TextArea label={t.recipients} value={text} onValue={setText} placeholder="age1…" hint={t.clusterBackupHint} />
+    </DialogButton>
+  );
+}
+
+async function downloadKit(): Promise<void> {
+  const kit = await call<{ fileName: string; text: string }>(KIT_REQUEST);
+  download(kit.fileName, kit.text, "application/toml");
+}
+
+export function RecoveryKit() {
+  return (
+    <DialogButton
+      label={t.downloadKit}
+      snippets={{ rempart: "rempart cluster recovery-kit --to rempart-recovery-kit.toml", requests: [KIT_REQUEST] }}
+      task={downloadKit}
+    >
+      <p>{t.kitHint}</p>
     </DialogButton>
   );
 }

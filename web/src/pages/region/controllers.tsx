@@ -9,7 +9,7 @@ import { ago, mebibytes, number } from "../../components/format";
 import { Table } from "../../components/listing";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/region";
-import { ClusterBackup } from "./cluster-backup";
+import { ClusterBackup, RecoveryKit } from "./cluster-backup";
 import { useInstallation } from "./status";
 
 const TONES = { leader: "good", voter: "good", joining: "busy", leaving: "busy" } as const;
@@ -22,6 +22,7 @@ export function Controllers() {
       <div class="row">
         <h1>{t.nav.controllers}</h1>
         <span class="end">
+          <RecoveryKit />
           <ClusterBackup />
         </span>
       </div>

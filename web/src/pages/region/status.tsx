@@ -13,6 +13,7 @@ import { Badge } from "../../components/state";
 import { kindTitle } from "../../locales/kinds";
 import { ApiMessage } from "../../messages";
 import { t } from "../../locales/region";
+import { RecoveryKit } from "./cluster-backup";
 import { TenantResource } from "./tenant-resource";
 
 export const STATUS_PATH = "/providers/rempart.cluster/v1/status";
@@ -51,6 +52,7 @@ export function Status() {
                   <ApiMessage id={item.nextId}>{item.next}</ApiMessage>
                 </b>
               </p>
+              {item.symptom === "recovery-kit" && <RecoveryKit />}
             </article>
           ))}
           <section class="meters" aria-label={t.usage}>

@@ -59,6 +59,7 @@ impl Tx {
             | Command::Billing(_)
             | Command::Notification(_)
             | Command::ObjectStorage(_)
+            | Command::Recovery(_)
             | Command::Place(_)
             | Command::Capture(_)
             | Command::WindDown(_)

@@ -1,13 +1,25 @@
 //! Work on backup targets and buckets themselves: probing them, and reconciling them with a restored control plane.
 
+use rempart_api::backup::BackupTargetSpec;
 use rempart_api::{Kind, Phase, Timestamp, Urn};
 use uuid::Uuid;
 
 use super::with_detail;
 use crate::core::command::backups::FoundBackup;
 use crate::core::object::{BackupDetail, Detail, Object, TargetDetail};
+use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::core::version::ClusterVersion;
+
+impl State {
+    /// Returns the operators' backup targets that are not being deleted.
+    pub fn backup_targets(&self) -> impl Iterator<Item = (&Object, &BackupTargetSpec)> {
+        self.of_kind(Kind::BackupTarget).filter_map(|target| match &target.spec {
+            Spec::BackupTarget(spec) if !target.is_deleting() => Some((&**target, &**spec)),
+            _ => None,
+        })
+    }
+}
 
 /// Returns whether a target or bucket is new, changed or failing.
 pub fn needs_probe(state: &State, target: &Object) -> bool {

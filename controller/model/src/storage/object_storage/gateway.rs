@@ -196,6 +196,11 @@ fn host_of(url: &str) -> String {
 impl State {
     /// Returns whether a backup target or bucket is at the object gateway, and volumes may be in the gateway's Ceph cluster.
     pub fn shares_ceph_with_volumes(&self, destination: &Object) -> bool {
+        self.is_in_own_ceph(destination) && self.of_kind(Kind::Host).any(|host| has_ceph_pool(host))
+    }
+
+    /// Returns whether a backup target or bucket is at the object gateway, unless that has a Ceph cluster of its own.
+    pub fn is_in_own_ceph(&self, destination: &Object) -> bool {
         let endpoint = match &destination.spec {
             Spec::BackupTarget(target) => target.endpoint.as_ref(),
             Spec::BackupBucket(bucket) => Some(&bucket.endpoint),
@@ -204,9 +209,7 @@ impl State {
         let Some((endpoint, (_, gateway))) = endpoint.zip(self.object_gateway()) else { return false };
         let mut own =
             [&gateway.endpoint].into_iter().chain(&gateway.internal_endpoint).chain(&gateway.admin_endpoints);
-        !gateway.separate_ceph
-            && own.any(|url| host_of(url) == host_of(endpoint))
-            && self.of_kind(Kind::Host).any(|host| has_ceph_pool(host))
+        !gateway.separate_ceph && own.any(|url| host_of(url) == host_of(endpoint))
     }
 }
 

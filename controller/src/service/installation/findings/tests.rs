@@ -125,6 +125,7 @@ impl Fixture {
             network: &Default::default(),
             pools: &self.pools,
             failover: &self.failover,
+            recovery: None,
             fence_obstacles: &[],
             outdated_hosts: &Vec::from_iter(self.feature_gaps.values().flat_map(|gap| gap.hosts.clone())),
             feature_gaps: &self.feature_gaps,

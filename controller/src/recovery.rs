@@ -1,0 +1,27 @@
+//! Daily backups of the control plane to the backup targets, and the recovery of a cluster from them with only its kit.
+//!
+//! ```text
+//!   schedule ──> writer ──> layout (encrypts) ──> relay ── host ──> backup target
+//!   kit ──> reader ──> layout (decrypts) ──> `backup::restore`
+//! ```
+//!
+//! Invariants: only ciphertext leaves the leader; a backup counts only after it has been read back; the root key is stored only under
+//! the recovery key. The reasons are in `docs/design/0073-recovery-kit.md`.
+
+mod kit;
+mod layout;
+mod reader;
+mod relay;
+mod retention;
+mod schedule;
+mod settings;
+mod writer;
+
+pub use kit::{KitError, KitIssuer, RecoveryKit};
+pub use reader::{FoundBackup, Search, SearchError, search};
+pub use relay::Relays;
+pub use schedule::BackupScheduler;
+pub use settings::SavedSettings;
+
+#[cfg(test)]
+mod tests;
