@@ -38,7 +38,7 @@ pub struct JoinArguments {
     /// Address to which other hosts send guest traffic; defaults to the address used to reach the controllers.
     #[arg(long)]
     pub tunnel_address: Option<IpAddr>,
-    /// Memory for guests; by default the system keeps 10 % or 2 GiB, whichever is more, but at most half.
+    /// Memory for guests; defaults to what the system and the local Ceph daemons leave.
     #[arg(long)]
     pub memory_mib: Option<u64>,
 }
@@ -105,7 +105,8 @@ pub struct Arguments {
     /// Number of vCPUs to offer; defaults to the number detected.
     #[arg(long, env = "REMPART_AGENT_VCPUS")]
     pub vcpus: Option<u32>,
-    /// Memory to offer; defaults to all of the host's memory.
+    /// Memory to offer. By default, the system keeps 10 % or 2 GiB, whichever is more, but at most half. Local Ceph daemons keep
+    /// 4 GiB per OSD, 2 GiB per monitor and 0.5 GiB per gateway.
     #[arg(long, env = "REMPART_AGENT_MEMORY_MIB")]
     pub memory_mib: Option<u64>,
     /// GPUs to offer, as comma-separated MODEL=ADDRESS or MODEL=ADDRESS@ID, such as l40s=0000:41:00.0@10de:26b9. Instance SKUs refer to

@@ -3,7 +3,6 @@
 //! All checks run first. The identity is written before the settings, so a server with settings has joined; until then, repeating
 //! the command with the same token resumes the join.
 
-use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
@@ -14,12 +13,11 @@ use toml::{Table, Value};
 use crate::config::{JoinArguments, PROGRAM};
 use crate::identity;
 use crate::layout::DataDir;
-use crate::session::introduction::memory_mib;
+use crate::memory::MemoryOffer;
 
 const DATA_DIR: &str = "/var/lib/rempart/agent";
 const LIBVIRT: &str = "/run/libvirt/libvirt-sock";
 const UNIT: &str = "rempart-agent";
-const SYSTEM_RESERVE_MIB: u64 = 2048;
 
 /// Joins the cluster and returns a summary for the operator.
 ///
@@ -29,7 +27,8 @@ pub fn run(arguments: &JoinArguments) -> anyhow::Result<String> {
     let settings_file = Path::new(PROGRAM.default_file);
     if settings_file.exists() {
         bail!(
-            "this server is already a host: {} identifies its installation. To move it to another one, run apt purge rempart-agent",
+            "this server is already a host: {} identifies its installation. To move it to another one, run apt purge rempart-agent, \
+             and then the command that it prints",
             settings_file.display()
         );
     }
@@ -52,11 +51,10 @@ pub fn run(arguments: &JoinArguments) -> anyhow::Result<String> {
     set("host", host.clone().into());
     set("zone", zone.into());
     set("controllers", joined.controllers.into());
-    let memory = match arguments.memory_mib {
-        Some(memory) => memory,
-        None => default_guest_memory(memory_mib(&fs::read_to_string("/proc/meminfo")?)?),
-    };
-    set("memory-mib", i64::try_from(memory)?.into());
+    if let Some(memory) = arguments.memory_mib {
+        set("memory-mib", i64::try_from(memory)?.into());
+    }
+    let memory = MemoryOffer::detect(arguments.memory_mib)?.mib();
     let tunnel = arguments.tunnel_address.unwrap_or(own);
     set("tunnel-address", tunnel.to_string().into());
     provision::write_settings(settings_file, "rempart-agent join", &settings, None)
@@ -98,13 +96,6 @@ fn zone<'a>(desired: Option<&'a str>, possible: &'a [String]) -> anyhow::Result<
     }
 }
 
-/// Returns the default amount of the host's memory that is offered to guests.
-fn default_guest_memory(total_mib: u64) -> u64 {
-    let system = (total_mib / 10).max(SYSTEM_RESERVE_MIB);
-    // A small host splits its memory evenly.
-    total_mib.saturating_sub(system).max(total_mib / 2)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -118,13 +109,6 @@ mod tests {
         assert_eq!(zone(Some("b"), &[]).expect("as asked"), "b");
         for (desired, possible) in [(None, &two[..]), (Some("c"), &two[..]), (None, &[])] {
             assert!(zone(desired, possible).is_err());
-        }
-    }
-
-    #[test]
-    fn default_memory_leaves_a_system_reserve() {
-        for (total, guests) in [(2000, 1000), (8192, 6144), (131_072, 117_965)] {
-            assert_eq!(default_guest_memory(total), guests);
         }
     }
 }

@@ -26,6 +26,7 @@ pub mod join;
 pub mod keys;
 pub mod layout;
 pub mod ledger;
+pub mod memory;
 pub mod migration;
 pub mod networks;
 pub mod orphans;

@@ -20,11 +20,12 @@ use rempart_agent::identity::{self, Controllers, JoinTokenSource};
 use rempart_agent::join;
 use rempart_agent::layout::DataDir;
 use rempart_agent::ledger::Ledger;
+use rempart_agent::memory::MemoryOffer;
 use rempart_agent::migration::{LibvirtPaths, MigrationContext, Migrations};
 use rempart_agent::networks::Networks;
 use rempart_agent::reconcile::Reconciler;
 use rempart_agent::services::ServiceMonitor;
-use rempart_agent::session::introduction::{HelloSource, detect_capacity, underlay};
+use rempart_agent::session::introduction::{HelloSource, detect_vcpus, underlay};
 use rempart_agent::session::{self, SessionContext};
 use rempart_agent::stop::StopSender;
 use rempart_agent::telemetry;
@@ -92,7 +93,15 @@ fn ceph(arguments: CephArguments) -> anyhow::Result<()> {
         }
         Err(error) => bail!("{error}"),
     };
-    print_line(&rempart_ceph::run(arguments.command, &agent.data_dir, &agent.host)?)
+    let memory = MemoryOffer::detect(agent.memory_mib).context("detecting the memory")?;
+    let before_mib = memory.mib();
+    print_line(&rempart_ceph::run(arguments.command, &agent.data_dir, &agent.host)?)?;
+    match memory.mib() {
+        mib if mib == before_mib => Ok(()),
+        mib => print_line(&format!(
+            "Beside Ceph, this host now offers {mib} MiB to guests, instead of {before_mib}."
+        )),
+    }
 }
 
 /// Checks the list of GPUs, and that the join token file exists unless the host has already joined.
@@ -147,11 +156,11 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         bail!("{} is empty", arguments.boot_id_file.display());
     }
     let disk = usage::measure(&data, &image_dir, arguments.disk_mib).context("measuring disk usage")?;
-    let detected = detect_capacity(&disk).context("detecting the capacity")?;
+    let memory = MemoryOffer::detect(arguments.memory_mib).context("detecting the memory")?;
     let capacity = Capacity {
-        vcpus: arguments.vcpus.unwrap_or(detected.vcpus),
-        memory_mib: arguments.memory_mib.unwrap_or(detected.memory_mib),
-        disk_mib: detected.disk_mib,
+        vcpus: arguments.vcpus.unwrap_or(detect_vcpus().context("detecting the CPUs")?),
+        memory_mib: memory.mib(),
+        disk_mib: disk.offered_mib,
     };
     let admission = Admission::open(data.identity_dir().join("refused"));
     let ledger = SharedLedger::new(Ledger::open(&data.ledger_dir())?.await_confirmation(&boot_id))
@@ -270,6 +279,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         boot_id,
         system_uuid: rempart_agent::session::introduction::detect_system_uuid(),
         capacity,
+        memory: Some(memory),
         disk: Some(disk),
         underlay,
         migration: Some(migration),

@@ -70,7 +70,7 @@ pub(crate) enum SessionEnd {
     Refused(HostRefusal, String),
     /// The ledger refused the controller's desired state: the controller lags behind, or belongs to another cluster.
     Stale(String),
-    /// The hypervisor was unavailable at the time of the Hello, and is available now.
+    /// The Hello is outdated: the hypervisor was unavailable then, or the capacity has changed.
     ResendHello,
     /// The agent stops.
     Stopped,
@@ -119,6 +119,8 @@ struct Session {
     /// The task that is persisting a desired state. The next message waits in the stream meanwhile.
     accepting: Option<JoinHandle<Result<bool, SessionEnd>>>,
     introduced_hypervisor: bool,
+    /// The capacity in the Hello.
+    introduced_capacity: Option<wire::Capacity>,
 }
 
 /// A report that was sent.
@@ -345,6 +347,9 @@ impl Session {
         let unix_ms = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);
         let heartbeat = wire::Heartbeat { unix_ms, ..wire::Heartbeat::default() };
         self.send(wire::agent_message::Message::Heartbeat(heartbeat)).await?;
+        if self.introduced_capacity != Some(self.context.hello_source.capacity()) {
+            return Err(SessionEnd::ResendHello);
+        }
         // A host without guests may have no other change that triggers this check.
         let answers = self.context.observations.borrow().as_ref().is_some_and(|now| now.hypervisor.available);
         if answers && !self.introduced_hypervisor {

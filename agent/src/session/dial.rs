@@ -57,7 +57,7 @@ pub async fn run(controllers: Controllers, context: SessionContext) {
                 redirected = leader;
             }
             SessionEnd::ResendHello => {
-                tracing::info!(%address, "the hypervisor is responding now; reconnecting to report its capabilities");
+                tracing::info!(%address, "reconnecting to report this host's new capabilities");
                 redirected = Some(address);
             }
             SessionEnd::Lost(why) => tracing::warn!(%address, why, "session ended"),
@@ -134,6 +134,7 @@ async fn open(
         hello.map_err(|error| SessionEnd::Lost(format!("the survey of this host failed: {error}")))?;
     hello.disk = context.observations.borrow().as_ref().and_then(|observed| observed.disk).or(hello.disk);
     let introduced_hypervisor = hello.virtualization.is_some();
+    let introduced_capacity = hello.capacity;
     let held = hello.ledger.clone();
     let (outgoing, messages) = mpsc::channel(OUTGOING_MESSAGES);
     let first = wire::AgentMessage { message: Some(wire::agent_message::Message::Hello(hello)) };
@@ -181,6 +182,7 @@ async fn open(
         unacknowledged: VecDeque::new(),
         accepting: None,
         introduced_hypervisor,
+        introduced_capacity,
     };
     Ok((session, incoming, heartbeat))
 }

@@ -2,6 +2,7 @@
 
 use crate::desired::wire::stamp_message;
 use crate::execute::SharedLedger;
+use crate::memory::MemoryOffer;
 use crate::vm::{Acceleration, Hypervisor, HypervisorSurvey};
 use rempart_proto::agent::v1 as wire;
 use std::sync::Arc;
@@ -20,6 +21,8 @@ pub struct HelloSource {
     pub system_uuid: Option<Uuid>,
     /// The host's capacity.
     pub capacity: wire::Capacity,
+    /// The source of later values for the memory in `capacity`, if that can change.
+    pub memory: Option<MemoryOffer>,
     /// Disk usage at startup; `None` if not applicable.
     pub disk: Option<wire::DiskUsage>,
     /// The underlay configuration, if the host carries networks.
@@ -33,6 +36,12 @@ pub struct HelloSource {
 }
 
 impl HelloSource {
+    /// Returns the present capacity.
+    pub(super) fn capacity(&self) -> wire::Capacity {
+        let memory_mib = self.memory.as_ref().map_or(self.capacity.memory_mib, MemoryOffer::mib);
+        wire::Capacity { memory_mib, ..self.capacity }
+    }
+
     /// Builds the Hello. Blocks.
     pub fn hello(&self) -> wire::Hello {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -54,7 +63,7 @@ impl HelloSource {
             system_uuid: self.system_uuid.map(|uuid| uuid.to_string()).unwrap_or_default(),
             agent_version: env!("CARGO_PKG_VERSION").to_owned(),
             zone: self.zone.clone(),
-            capacity: Some(self.capacity),
+            capacity: Some(self.capacity()),
             hypervisor: Some(wire::HypervisorHealth { available: survey.is_some(), reason, since_unix_ms }),
             virtualization: survey.map(virtualization),
             ledger: stamp,
@@ -100,25 +109,12 @@ fn virtualization(survey: HypervisorSurvey) -> wire::Virtualization {
     }
 }
 
-/// Detects the host's CPUs and memory, and adds the disk capacity offered to volumes.
-pub fn detect_capacity(disk: &wire::DiskUsage) -> std::io::Result<wire::Capacity> {
-    let vcpus = std::thread::available_parallelism()?.get();
-    Ok(wire::Capacity {
-        vcpus: u32::try_from(vcpus).unwrap_or(u32::MAX),
-        memory_mib: memory_mib(&std::fs::read_to_string("/proc/meminfo")?)?,
-        disk_mib: disk.offered_mib,
-    })
+/// Returns the number of the host's logical CPUs.
+pub fn detect_vcpus() -> std::io::Result<u32> {
+    Ok(u32::try_from(std::thread::available_parallelism()?.get()).unwrap_or(u32::MAX))
 }
 
 /// Returns the server's SMBIOS UUID.
 pub fn detect_system_uuid() -> Option<Uuid> {
     std::fs::read_to_string("/sys/class/dmi/id/product_uuid").ok()?.trim().parse().ok()
-}
-
-/// Parses MemTotal from /proc/meminfo, in MiB.
-pub(crate) fn memory_mib(meminfo: &str) -> std::io::Result<u64> {
-    let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"));
-    let kib =
-        total.and_then(|rest| rest.trim().strip_suffix("kB")).and_then(|kib| kib.trim().parse::<u64>().ok());
-    Ok(kib.ok_or_else(|| std::io::Error::other("/proc/meminfo has no MemTotal"))? / 1024)
 }

@@ -1,5 +1,4 @@
 use super::dial::Backoff;
-use super::introduction::memory_mib;
 use super::*;
 use crate::identity::{KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT};
 use crate::plan::tests::{INSTANCE, VOLUME};
@@ -19,6 +18,7 @@ fn dial(host: &TestHost, agent: &TestAgent, controllers: &[&str]) -> JoinHandle<
         zone: "a".into(),
         boot_id: "boot-1".into(),
         capacity: wire::Capacity { vcpus: 2, memory_mib: 1024, disk_mib: 1024 },
+        memory: Some(crate::memory::MemoryOffer::of(65_536, None, &host.root.join("ceph-daemons"))),
         disk: None,
         underlay: None,
         hypervisor: host.hypervisor.clone(),
@@ -218,6 +218,16 @@ async fn late_hypervisor_triggers_a_new_hello() {
 }
 
 #[tokio::test]
+async fn new_ceph_daemon_lowers_the_offered_memory() {
+    let (host, mut controller) = (TestHost::new(), MockController::start(None).await);
+    let agent = host.agent("boot-1");
+    let _session = dial(&host, &agent, &[&controller.address]);
+    let before = controller.hello().await.capacity.unwrap().memory_mib;
+    std::fs::create_dir_all(host.root.join("ceph-daemons/osd/ceph-0")).unwrap();
+    assert_eq!(controller.hello().await.capacity.unwrap().memory_mib, before - 4096);
+}
+
+#[tokio::test]
 async fn failed_survey_is_reported_and_retried() {
     let (host, mut controller) = (TestHost::new(), MockController::start(None).await);
     host.hypervisor.refuse_survey(true);
@@ -249,11 +259,4 @@ fn reconnects_back_off() {
     let elsewhere = SessionEnd::NotLeader(Some("x".into()));
     let circle: Vec<Duration> = (0..9).map(|_| pace.after(&elsewhere, short, 0)).collect();
     assert!(circle[8] > Duration::from_secs(1), "two followers that name each other: {circle:?}");
-}
-
-#[test]
-fn memory_is_read_from_meminfo() {
-    assert_eq!(memory_mib("MemFree: 1 kB\nMemTotal:       24689764 kB\n").unwrap(), 24111);
-    assert_eq!(memory_mib("MemTotal:  2048 kB").unwrap(), 2);
-    assert!(memory_mib("MemFree: 1 kB").is_err());
 }

@@ -143,6 +143,7 @@ pub(crate) async fn start(
         zone: settings.zone.clone(),
         boot_id,
         capacity: settings.capacity,
+        memory: None,
         disk: None,
         underlay: settings
             .has_services
