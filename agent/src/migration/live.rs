@@ -34,10 +34,12 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 const ABORT_GRACE: Duration = Duration::from_secs(2);
 /// The longest pause that QEMU plans for. It doubles with each pass over the memory after the first few.
 const FIRST_PAUSE_MS: u64 = 30;
-/// Before version 9.0, QEMU can miss an emulated guest's writes to pages that it sends twice. With this pause, one pass usually does.
+/// The same for an emulated guest, whose memory is sent far more slowly.
 const EMULATED_PAUSE_MS: u64 = 2000;
 const MAX_DOUBLINGS: u64 = 4;
 const PASSES_AT_FIRST_PAUSE: u64 = 3;
+/// An environment variable by which tests let emulated guests migrate as KVM's do, at the risk of their memory.
+const UNSAFE_LIVE: &str = "REMPART_TEST_UNSAFE_LIVE_MIGRATION";
 
 pub(super) enum Event {
     Complete(TargetComplete),
@@ -89,6 +91,7 @@ impl Migrations {
             let socket = self.start_relay(migration, instance, purpose, &mut relays, link.clone());
             socket.map(|socket| socket.libvirt_path)
         };
+        let survey = self.context.executor.hypervisor.survey()?;
         let request = SendRequest {
             definition,
             control_socket: listen(Purpose::Control)?,
@@ -96,8 +99,9 @@ impl Migrations {
             disks_socket: listen(Purpose::Disks)?,
             disks: mirror.disks.iter().map(|disk| target_name(disk.slot)).collect(),
             bandwidth_mib: self.bandwidth_mib(migration),
+            pauses_guest: !survey.tracks_all_writes && std::env::var_os(UNSAFE_LIVE).is_none(),
         };
-        let is_emulated = self.context.executor.hypervisor.survey()?.acceleration == Acceleration::Emulation;
+        let is_emulated = survey.acceleration == Acceleration::Emulation;
         let default_pause_ms = if is_emulated { EMULATED_PAUSE_MS } else { FIRST_PAUSE_MS };
         let pause_ms = self.context.settings.migration_pause_ms.unwrap_or(default_pause_ms);
         migrator.allow_pause(instance, pause_ms)?;

@@ -43,6 +43,8 @@ pub struct SendRequest {
     pub disks: Vec<String>,
     /// The bandwidth limit in MiB per second.
     pub bandwidth_mib: Option<u32>,
+    /// Whether the guest is paused while its memory is sent. It still runs while its disks are copied.
+    pub pauses_guest: bool,
 }
 
 /// The progress of a live migration.

@@ -132,6 +132,8 @@ pub struct HypervisorSurvey {
     pub reason: String,
     /// "QEMU 7.2.22"
     pub hypervisor_version: String,
+    /// Whether a migration notices every write of a running guest to its memory. Under emulation, QEMU before 9.0 can miss some.
+    pub tracks_all_writes: bool,
     /// "9.0.0"
     pub libvirt_version: String,
     /// The vendor of the host's CPU, such as "GenuineIntel".

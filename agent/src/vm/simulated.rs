@@ -176,6 +176,7 @@ impl Hypervisor for SimulatedHypervisor {
             acceleration: Acceleration::Emulation,
             reason: "this host is simulated: guests are not executed at all".into(),
             hypervisor_version: "simulated".into(),
+            tracks_all_writes: true,
             libvirt_version: "none".into(),
             uefi: true,
             guest_hardware: GuestHardware {

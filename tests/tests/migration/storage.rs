@@ -7,7 +7,7 @@ use rempart_tests::{
 use serde_json::{Value, json};
 
 use super::scenario::{NAME, Scenario, files, host, prepare, rempart, with_pool};
-use crate::traffic::fixture::Fixture;
+use crate::traffic::fixture::{Fixture, UNSAFE_LIVE_MIGRATION};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn volumes_enter_a_storage_pool_and_leave_it() {
@@ -157,4 +157,27 @@ async fn attachments_and_resizes_move_what_they_need() {
         if causes == expected { Ok(()) } else { Err(format!("{causes:?}")) }
     })
     .await;
+}
+
+/// Debian 12's QEMU can miss the writes of an emulated guest to memory that it has sent already.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn emulated_guest_is_paused_while_its_memory_is_sent() {
+    let fixture = Fixture::open_with(1, |agent, _| {
+        agent.environment.retain(|(name, _)| *name != UNSAFE_LIVE_MIGRATION)
+    });
+    let mut scenario = Scenario::open(fixture.await, "le500", Some("safe")).await;
+    let migration = scenario.request(json!({ "bandwidthMiB": 2 })).await;
+    let source = &scenario.fixture.hosts[scenario.guest.host].hypervisor;
+    rempart_tests::until("memory to be sent", rempart_tests::WAIT_TIMEOUT, || {
+        let job = source.virsh(&["domjobinfo", &scenario.guest.uid]).unwrap_or_default();
+        job.lines().any(|line| line.starts_with("Memory processed") && line.ends_with("MiB"))
+    })
+    .await;
+    assert_eq!(source.virsh(&["domstate", &scenario.guest.uid]).expect("it exists").trim(), "paused");
+
+    // A cancelled migration resumes the guest.
+    scenario.fixture.operator.act(&migration, "cancel").await.expect("accepted");
+    assert_eq!(scenario.finished(&migration).await["outcome"], "cancelled");
+    assert_eq!(scenario.connection().run("echo alive"), "alive");
+    scenario.migrate(json!({})).await;
 }

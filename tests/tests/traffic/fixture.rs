@@ -14,6 +14,8 @@ use rempart_tests::{
 };
 use serde_json::{Value, json};
 
+pub(crate) const UNSAFE_LIVE_MIGRATION: &str = "REMPART_TEST_UNSAFE_LIVE_MIGRATION";
+
 /// The test environment. Fields are dropped in order, so guests stop before their surroundings.
 pub(crate) struct Fixture {
     pub(crate) alice: Client,
@@ -74,6 +76,8 @@ impl Fixture {
             let mut agent =
                 Agent::new(dir.path(), &name, &cluster.layout, &hypervisor.uri()).expect("an agent");
             agent.environment = ExternalNetwork::settings(number, &hypervisor.network());
+            // The guests stand in for KVM's, which run while their memory is sent.
+            agent.environment.push((UNSAFE_LIVE_MIGRATION, "1".to_owned()));
             // Confine one agent as its systemd unit would.
             agent.confined = number == 2;
             configure(&mut agent, dir.path());

@@ -83,10 +83,12 @@ impl LibvirtLink {
             Acceleration::Emulation => Default::default(),
         };
         let uefi = firmware::uefi_of_this_host();
+        let qemu_version = self.connect.get_hyp_version()?;
         let survey = HypervisorSurvey {
             acceleration: verdict.acceleration,
             reason: verdict.reason,
-            hypervisor_version: format!("QEMU {}", Version(self.connect.get_hyp_version()?)),
+            hypervisor_version: format!("QEMU {}", Version(qemu_version)),
+            tracks_all_writes: verdict.acceleration == Acceleration::Kvm || qemu_version >= 9_000_000,
             libvirt_version: Version(self.connect.get_lib_version()?).to_string(),
             cpu_vendor: found.cpu_vendor().to_owned(),
             uefi: uefi.is_some(),

@@ -21,8 +21,7 @@ use virt::sys;
 
 /// `PAUSED` leaves the handover to the agents. `UNSAFE` admits storage pools that libvirt does not recognise as shared: the hosts
 /// have compared their ids, and QEMU bypasses the page cache.
-const FLAGS: u32 = sys::VIR_MIGRATE_LIVE
-    | sys::VIR_MIGRATE_PEER2PEER
+const FLAGS: u32 = sys::VIR_MIGRATE_PEER2PEER
     | sys::VIR_MIGRATE_PAUSED
     | sys::VIR_MIGRATE_ABORT_ON_ERROR
     | sys::VIR_MIGRATE_AUTO_CONVERGE
@@ -88,7 +87,9 @@ impl Migrator for Libvirt {
             bandwidth: request.bandwidth_mib.map(u64::from),
             ..MigrateParameters::default()
         };
-        let flags = FLAGS | if has_disks { sys::VIR_MIGRATE_NON_SHARED_INC | SYNCHRONOUS_WRITES } else { 0 };
+        let live = if request.pauses_guest { 0 } else { sys::VIR_MIGRATE_LIVE };
+        let flags =
+            FLAGS | live | if has_disks { sys::VIR_MIGRATE_NON_SHARED_INC | SYNCHRONOUS_WRITES } else { 0 };
         let target = format!("qemu+unix:///system?socket={}", request.control_socket);
         // libvirtd serves five calls of a connection at a time, and this one can take hours.
         let sent = Connect::open(Some(self.supervisor.uri())).and_then(|mut connection| {
