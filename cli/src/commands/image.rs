@@ -6,6 +6,8 @@
 mod content;
 mod convert;
 mod file;
+mod in_use;
+mod manifest;
 pub(crate) mod pull;
 mod segment;
 mod unpack;
@@ -37,6 +39,8 @@ pub(crate) use convert::{
 pub(crate) use file::{
     DiskFile, FileFormat, SourceFile, sha256, sha256_of_parts, temporary_directory, temporary_file,
 };
+pub(crate) use in_use::check_not_in_use;
+pub(crate) use manifest::ApplianceManifest;
 pub(crate) use segment::{Segment, archive_members, has_extension};
 pub(crate) use unpack::{open_segments, stage};
 

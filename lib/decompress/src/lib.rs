@@ -2,7 +2,7 @@
 //!
 //! Deliberately absent: limits on the output and on memory. A server must set them on the process that calls this.
 
-use std::io::{BufRead as _, BufReader, Error, Read, Result};
+use std::io::{BufRead, BufReader, Error, Read, Result};
 
 use flate2::bufread::GzDecoder;
 use lzma_rust2::XzReader;
@@ -13,6 +13,9 @@ pub const SIGNATURE_BYTES: usize = 6;
 
 /// The largest window that the `zstd` tool accepts by default.
 const ZSTD_WINDOW: u64 = 1 << 27;
+
+/// The limit on the metadata and the signature that OpenWrt appends to its images.
+const MAX_OPENWRT_BYTES: u64 = 64 << 10;
 
 /// A compression format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +48,7 @@ impl CompressionFormat {
     }
 }
 
-/// A reader for concatenated gzip members. Like `gzip`, it ignores other data after them, such as padding or OpenWrt's signature.
+/// A reader for concatenated gzip members.
 struct GzipReader<R: Read> {
     member: Option<GzDecoder<BufReader<R>>>,
 }
@@ -59,11 +62,40 @@ impl<R: Read> Read for GzipReader<R> {
             }
             // The buffer may end in the middle of the next member's signature.
             let has_next = matches!(member.get_mut().fill_buf()?, [0x1f] | [0x1f, 0x8b, ..]);
+            if !has_next {
+                check_trailing_data(member.get_mut())?;
+            }
             self.member =
                 self.member.take().filter(|_| has_next).map(|member| GzDecoder::new(member.into_inner()));
         }
         Ok(0)
     }
+}
+
+/// Accepts only zeros and OpenWrt's metadata after the last gzip member. Anything else may be a member with a damaged signature.
+fn check_trailing_data(packed: &mut impl BufRead) -> Result<()> {
+    loop {
+        let zeros = packed.fill_buf()?.iter().take_while(|byte| **byte == 0).count();
+        if zeros == 0 {
+            break;
+        }
+        packed.consume(zeros);
+    }
+    let mut trailing = Vec::new();
+    packed.take(MAX_OPENWRT_BYTES + 1).read_to_end(&mut trailing)?;
+    let mut length = trailing.len();
+    // Each of OpenWrt's blocks ends in 16 bytes: a magic number, a checksum, a type, and the size of the whole block.
+    while trailing.len() as u64 <= MAX_OPENWRT_BYTES
+        && let Some([b'F', b'W', b'x', b'0', .., a, b, c, d]) = trailing[..length].last_chunk::<16>()
+        && let size @ 16.. = u32::from_be_bytes([*a, *b, *c, *d])
+    {
+        // A block may begin with some of the zeros that were skipped.
+        length = length.saturating_sub(size as usize);
+    }
+    if length > 0 {
+        return Err(Error::other("it is damaged: a gzip member is followed by data that is not gzip"));
+    }
+    Ok(())
 }
 
 /// A reader for concatenated zstd frames.

@@ -103,6 +103,8 @@ pub struct FileReference {
     pub format: DiskFormat,
     /// The declared file size, which reveals a truncated raw image.
     pub size_bytes: Option<u64>,
+    /// The declared size of its content if that is raw, even after a user has compressed the file or named another one.
+    pub raw_bytes: Option<u64>,
     /// Whether it is declared to be compressed.
     pub is_compressed: bool,
     /// The size of its chunks, if it is split into `NAME.000000000` and so on.

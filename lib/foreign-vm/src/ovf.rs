@@ -1,6 +1,6 @@
 //! Reads an OVF descriptor of version 0.9 to 2, with the extensions of VMware, VirtualBox and oVirt.
 //!
-//! Deliberately absent: the OVF environment, and the check of the manifest, which any edit of the descriptor invalidates.
+//! Deliberately absent: the OVF environment.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -194,7 +194,7 @@ fn add_disks(guest: &mut Guest, config: &Config<'_>) {
         let bus = if bus == Bus::Scsi && is_virtio_scsi { Bus::VirtioScsi } else { bus };
         for (label, drive) in config.numbered(prefix) {
             let capacity_bytes = size_bytes(drive.get("size"));
-            let file = FileReference { size_bytes: Some(capacity_bytes), ..volume(label, drive) };
+            let file = FileReference { raw_bytes: Some(capacity_bytes), ..volume(label, drive) };
             let id = file
                 .location
                 .rsplit(['/', ':'])

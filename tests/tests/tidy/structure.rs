@@ -103,6 +103,7 @@ const UNSAFE: Exceptions = &[
         "agent/src/vm/libvirt/limits.rs",
         "a libvirt call that the binding does not wrap; both parameters outlive the call",
     ),
+    ("cli/src/commands/image/in_use.rs", "a query for a file lock; its argument outlives the call"),
     (
         "agent/net/src/kernel/packet.rs",
         "a link-layer socket address, which no library provides; it points to its own array",

@@ -17,6 +17,7 @@ use super::content::{Content, ForeignFormat};
 use super::convert::{self, QemuImage};
 use super::segment::{Segment, archive_members, has_extension};
 use super::unpack::{self, decompression_failure};
+use super::{ApplianceManifest, check_not_in_use};
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::screen::Screen;
 
@@ -135,6 +136,7 @@ impl SourceFile {
     pub(crate) async fn prepare(&self, screen: &Screen) -> Result<DiskFile> {
         let whole = |path: &Path| Segment::whole(path).map_err(|error| Failure::file("read", path, &error));
         let (name, mut file, mut staged) = (self.path.display().to_string(), whole(&self.path)?, None);
+        check_not_in_use(&self.path)?;
         if self.compression.is_some() {
             file = whole(
                 staged.insert(unpack::stage(screen, &name, &[file], self.compression, u64::MAX).await?),
@@ -146,6 +148,9 @@ impl SourceFile {
                 DiskFile { is_iso: true, ..DiskFile::open(&file.path, FileFormat::Raw, staged)? }
             }
             SourceDisk::Foreign(foreign, member) => {
+                if let Some(member) = member {
+                    manifest_of(&self.path)?.verify(screen, std::slice::from_ref(member)).await?;
+                }
                 DiskFile::converted(
                     screen,
                     &QemuImage::single(&name, foreign.driver, member.as_ref().unwrap_or(&file))?,
@@ -177,6 +182,16 @@ fn create_temporary<T>(
     let directory = std::env::var_os("TMPDIR").map_or_else(|| PathBuf::from("/var/tmp"), PathBuf::from);
     create(tempfile::Builder::new().prefix("rempart-"), &directory).map_err(|error| {
         Failure::file("create a file in", &directory, &error).next("Set TMPDIR to another directory")
+    })
+}
+
+fn manifest_of(appliance: &Path) -> Result<ApplianceManifest> {
+    let members = archive_members(appliance).map_err(|error| Failure::file("read", appliance, &error))?;
+    let Some((_, manifest)) = members.iter().find(|(name, _)| has_extension(name, "mf")) else {
+        return Ok(ApplianceManifest::default());
+    };
+    ApplianceManifest::read(manifest, |listed| {
+        members.iter().find(|(name, _)| Path::new(name).ends_with(listed)).map(|(_, file)| file.clone())
     })
 }
 

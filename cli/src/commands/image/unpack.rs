@@ -160,7 +160,9 @@ mod tests {
             decompressed.read_to_end(&mut found).unwrap();
             assert!(found == disk, "{program}: it is another disk");
             let trailers: &[&[u8]] = match packing {
-                CompressionFormat::Gzip => &[&[0; 512], b"# signature"],
+                CompressionFormat::Gzip => {
+                    &[&[0; 512], b"\0\0{}FWx0sum.\x01\0\0\0\0\0\0\x14# signFWx0sum.\0\0\0\0\0\0\0\x16"]
+                }
                 CompressionFormat::Xz => &[&[0; 512]],
                 CompressionFormat::Zstd => &[],
             };
@@ -171,6 +173,11 @@ mod tests {
                     "disk",
                     "{program}"
                 );
+            }
+            // A later part with a damaged signature is not trailing data.
+            for first_byte in [0, 1] {
+                let damaged = [&pack(b"one")[..], &[first_byte], &pack(b"two")[1..]].concat();
+                assert!(std::io::read_to_string(packing.reader(&damaged[..])).is_err(), "{program}");
             }
             // A truncated file is rejected.
             let packed = std::fs::read(&path).unwrap();

@@ -13,6 +13,7 @@ use serde_json::json;
 
 use super::fitting::TargetCatalog;
 use super::{Import, SOURCE_ANNOTATION, mark_as_imported, preflight, print_line};
+use crate::commands::image::check_not_in_use;
 use crate::commands::launch;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::session::{Session, full_name, referred};
@@ -115,6 +116,16 @@ async fn import_guests(
     }
     if !obstacles.is_empty() {
         return Err(Failure::usage(obstacles.join("\n")));
+    }
+    // A dry run may come before the guest is shut down.
+    if !import.dry_run {
+        if source.path.is_file() {
+            check_not_in_use(&source.path)?;
+        }
+        instances
+            .iter()
+            .flat_map(|instance| &instance.volumes)
+            .try_for_each(|volume| volume.check_not_in_use())?;
     }
     // One refused or unreadable guest must not hold up the others, in an import that runs overnight.
     let mut failures = Vec::new();

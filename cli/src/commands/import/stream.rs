@@ -35,6 +35,11 @@ pub(super) trait BlockSource: Send + Sync + 'static {
     /// Returns a text that changes whenever the data does; empty if there is none. Blocks.
     fn version(&self) -> Result<String>;
 
+    /// Returns whether only a second read shows a change, as for a block device that another server may write to.
+    fn can_change_unnoticed(&self) -> bool {
+        false
+    }
+
     /// Delivers the blocks of each disk to its writer, and finishes that. Blocks.
     fn read(&self, writers: &mut [BlockWriter]) -> Result<()>;
 }
@@ -141,7 +146,9 @@ pub(super) async fn send(session: &Session<'_>, source: Arc<dyn BlockSource>, vo
             }
         }
     };
-    if version_of(&source).await? != version {
+    let has_changed = version_of(&source).await? != version
+        || source.can_change_unnoticed() && !reads_the_same(session, &source, &totals).await?;
+    if has_changed {
         return Err(Failure::failed(format!(
             "the source of {} changed while it was being read",
             full_name(&volumes[0])
@@ -152,6 +159,26 @@ pub(super) async fn send(session: &Session<'_>, source: Arc<dyn BlockSource>, vo
         target.checkpoint(session, total, &version).await?;
     }
     Ok(())
+}
+
+/// Reads a source again without sending it, and returns whether its disks still have the checksums `totals`.
+async fn reads_the_same(
+    session: &Session<'_>,
+    source: &Arc<dyn BlockSource>,
+    totals: &[Progress],
+) -> Result<bool> {
+    let bar = session.screen.bytes("comparing", totals.iter().map(|total| total.position).sum());
+    let checker =
+        |total: &Progress| BlockWriter::new(0, total.position, *total, mpsc::channel(1).0, bar.clone());
+    let mut writers = Vec::from_iter(totals.iter().map(checker));
+    let source = source.clone();
+    let compared = tokio::task::spawn_blocking(move || match source.read(&mut writers) {
+        Err(_) if writers.iter().any(|writer| writer.has_changed) => Ok(false),
+        read => read.map(|()| true),
+    });
+    let compared = compared.await.map_err(|error| Failure::failed(error.to_string()))?;
+    session.screen.clear();
+    compared
 }
 
 /// Sends the parts in order, and records checkpoints at growing intervals.

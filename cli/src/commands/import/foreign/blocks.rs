@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 use tempfile::TempPath;
 
 use crate::commands::export::hex;
-use crate::commands::image::{QemuImage, Segment, open_segments, temporary_directory};
+use crate::commands::image::{QemuImage, Segment, open_segments, temporary_directory, truncated};
 use crate::commands::import::stream::{BlockSource, BlockWriter};
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::screen::sanitise;
@@ -31,6 +31,8 @@ pub(super) struct LocalDisk {
     pub(super) name: String,
     pub(super) chunks: Vec<Segment>,
     pub(super) compression: Option<CompressionFormat>,
+    /// The size below which a raw disk is truncated.
+    pub(super) min_raw_bytes: u64,
     pub(super) reader: DiskReader,
 }
 
@@ -72,10 +74,22 @@ impl BlockSource for LocalDisk {
         Ok(version_of_files(&self.name, files))
     }
 
+    fn can_change_unnoticed(&self) -> bool {
+        self.chunks.iter().any(|chunk| !chunk.path.is_file())
+    }
+
     fn read(&self, writers: &mut [BlockWriter]) -> Result<()> {
         let (writer, stream) = (&mut writers[0], || open_segments(&self.chunks, self.compression, |_| {}));
         let read = match &self.reader {
-            DiskReader::Raw => read_raw(stream(), 0, writer),
+            DiskReader::Raw => {
+                let mut disk = stream().take(u64::MAX);
+                let read = read_raw(&mut disk, 0, writer);
+                let missing = self.min_raw_bytes.saturating_sub(u64::MAX - disk.limit());
+                if read.is_ok() && missing > 0 {
+                    return Err(truncated(&self.name, missing));
+                }
+                read
+            }
             DiskReader::Vmdk(header) => header
                 .read_grains(std::io::BufReader::with_capacity(1 << 20, stream()), |offset, grain| {
                     writer.append(offset, grain)

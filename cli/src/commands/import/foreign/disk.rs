@@ -14,8 +14,8 @@ use super::blocks::{DiskReader, LocalDisk};
 use super::files::FileSet;
 use super::vmdk;
 use crate::commands::image::{
-    Content, DiskFile, FileFormat, QemuImage, Segment, check_present, has_extension, has_qemu_img,
-    has_qemu_nbd, open_segments, stage, truncated,
+    Content, DiskFile, FileFormat, QemuImage, Segment, check_not_in_use, check_present, has_extension,
+    has_qemu_img, has_qemu_nbd, open_segments, stage, truncated,
 };
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::screen::Screen;
@@ -43,6 +43,8 @@ pub(super) struct DiskData {
     is_compressed: bool,
     /// The declared size of the file.
     file_bytes: u64,
+    /// The declared size of the disk if it is raw, whether or not the file is compressed.
+    raw_bytes: u64,
 }
 
 /// A disk that has been opened.
@@ -80,6 +82,7 @@ impl DiskData {
                     is_raw,
                     is_compressed,
                     file_bytes,
+                    raw_bytes: reference.raw_bytes.unwrap_or(0),
                 });
             }
         }
@@ -94,8 +97,14 @@ impl DiskData {
         let is_detected = path.is_file() && original.is_none_or(|file| file.format == DiskFormat::Detected);
         let format = if is_detected { DiskFormat::Detected } else { DiskFormat::ByExtension };
         let location = path.display().to_string();
-        let reference =
-            FileReference { names: vec![location.clone()], location, format, ..FileReference::default() };
+        let raw_bytes = original.and_then(|file| file.raw_bytes);
+        let reference = FileReference {
+            names: vec![location.clone()],
+            location,
+            format,
+            raw_bytes,
+            ..FileReference::default()
+        };
         DiskData::find(&FileSet::Anywhere(".".into()), &reference)
     }
 
@@ -168,12 +177,22 @@ impl DiskData {
             .next("Check that the file is complete")
     }
 
-    /// Refuses a raw file that is shorter than declared. It has no structure that would show its truncation.
+    /// Returns the size below which a raw disk is truncated.
+    fn min_raw_bytes(&self) -> Result<u64> {
+        Ok(if self.compression()?.is_some() { self.raw_bytes } else { self.raw_bytes.max(self.file_bytes) })
+    }
+
+    /// Refuses a raw disk that is shorter than declared. It has no structure that would show its truncation.
     fn check_raw_size(&self, size_bytes: u64) -> Result<()> {
-        match self.file_bytes.saturating_sub(size_bytes) {
+        match self.min_raw_bytes()?.saturating_sub(size_bytes) {
             0 => Ok(()),
             missing => Err(truncated(&self.name, missing)),
         }
+    }
+
+    /// Refuses a disk that a running guest uses.
+    pub(super) fn check_not_in_use(&self) -> Result<()> {
+        self.chunks.iter().try_for_each(|chunk| check_not_in_use(&chunk.path))
     }
 
     /// Returns the size of a sequential raw disk, by reading it.
@@ -200,12 +219,7 @@ impl DiskData {
 
     /// Opens the disk for streaming. Only a sequential file whose format needs random access is copied first.
     pub(super) async fn stream(&self, screen: &Screen, capacity_bytes: u64) -> Result<LocalDisk> {
-        if !self.chunks[0].path.is_file() {
-            screen.note(&format!(
-                "warning: {} is a device, so the import cannot tell whether a running guest changes it",
-                self.name
-            ));
-        }
+        self.check_not_in_use()?;
         let reader = match self.sequential_reader()? {
             Some(reader) => reader,
             None if !has_qemu_nbd() => DiskReader::Raw,
@@ -226,6 +240,7 @@ impl DiskData {
             name: self.name.clone(),
             chunks: self.chunks.clone(),
             compression: self.compression()?,
+            min_raw_bytes: self.min_raw_bytes()?,
             reader,
         })
     }
@@ -279,9 +294,7 @@ impl DiskData {
         if self.is_raw
             || is_unmarked && !is_vmdk && (content == Content::Bootable || has_extension(&self.name, "img"))
         {
-            if self.compression()?.is_none() {
-                self.check_raw_size(file.size_bytes)?;
-            }
+            self.check_raw_size(file.size_bytes)?;
             // The server refuses a raw file that looks like an image.
             return if is_uploadable && is_unmarked {
                 Ok(OpenDisk::Plain(FileFormat::Raw, file.size_bytes))

@@ -12,7 +12,7 @@ use super::files::FileSet;
 use super::hardware;
 use super::vsphere::Inventory;
 use crate::commands::export::hex;
-use crate::commands::image::{Content, Segment, archive_members, has_extension};
+use crate::commands::image::{ApplianceManifest, Content, Segment, archive_members, has_extension};
 use crate::commands::import::SOURCE_ANNOTATION;
 use crate::commands::import::volume::mark_of;
 use crate::plumbing::failure::{Failure, Result};
@@ -30,6 +30,7 @@ pub(super) struct Source {
     /// The digest of the definition, if that is a file.
     pub(super) mark: String,
     pub(super) files: FileSet,
+    pub(super) manifest: ApplianceManifest,
     pub(super) backup: Option<Backup>,
     pub(super) server: Option<Inventory>,
 }
@@ -89,6 +90,7 @@ impl Source {
             path: path.to_owned(),
             definition,
             mark: mark_of(&hex(&Sha256::digest(&bytes))),
+            manifest: read_manifest(path, &files)?,
             files,
             backup,
             server: None,
@@ -120,6 +122,23 @@ impl Source {
 fn parse(bytes: &[u8], option: Option<&str>) -> rempart_foreign_vm::Result<Definition> {
     let text = input::decode(bytes.to_vec()).or_else(|| rempart_foreign_vm::decode_as_declared(bytes));
     rempart_foreign_vm::parse(&text.ok_or("it is not a text file")?, option)
+}
+
+/// Reads the manifest in an archive, or the one that has the name of the descriptor `path`.
+fn read_manifest(path: &Path, files: &FileSet) -> Result<ApplianceManifest> {
+    let file = match files {
+        FileSet::Archive(members, _) => {
+            members.iter().find(|(name, _)| has_extension(name, "mf")).map(|(_, file)| file.clone())
+        }
+        _ if has_extension(path, "ovf") => {
+            files.find(&format!("{}.mf", path.file_stem().unwrap_or_default().to_string_lossy()))?
+        }
+        _ => None,
+    };
+    match file {
+        Some(file) => ApplianceManifest::read(&file, |name| files.find(name).ok().flatten()),
+        None => Ok(ApplianceManifest::default()),
+    }
 }
 
 /// Returns the descriptor of an OVA, and its other files.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rempart_api::upload::UPLOAD;
+use rempart_api::workflow::OWNER_ANNOTATION;
 use rempart_api::{Kind, Urn};
 use rempart_foreign_vm::{Disk, Guest};
 use serde_json::{Value, json};
@@ -58,6 +59,9 @@ async fn locate(context: &Context<'_>, guest: &Guest, disk: &Disk) -> Result<(Or
         }
     };
     let size_bytes = data.inspect(context.session.screen, disk.capacity_bytes).await?;
+    if context.options.file_of(&disk.label).is_none() {
+        context.source.manifest.verify(context.session.screen, &data.chunks).await?;
+    }
     Ok((Origin::File(data), size_bytes))
 }
 
@@ -97,6 +101,7 @@ impl PlannedVolume {
             &context.source.mark_of(guest),
             context.keeps_identity,
         );
+        set_entry(&mut body, "annotations", OWNER_ANNOTATION, instance.name());
         let is_streamed = match &origin {
             Origin::Empty => false,
             Origin::File(data) => context.streams && data.can_stream()?,
@@ -106,6 +111,11 @@ impl PlannedVolume {
             set_entry(&mut body, "extensions", UPLOAD, "on");
         }
         Ok(PlannedVolume { urn, body, origin, is_streamed, disk, size_bytes })
+    }
+
+    /// Refuses a local disk that a running guest uses.
+    pub(super) fn check_not_in_use(&self) -> Result<()> {
+        if let Origin::File(data) = &self.origin { data.check_not_in_use() } else { Ok(()) }
     }
 
     /// Returns the line of the plan.

@@ -85,6 +85,7 @@ pub(super) async fn run(
         let found = server.guests().await.map_err(failed)?;
         let guests: Vec<Guest> = found.iter().map(|one| one.guest.clone()).collect();
         let source = Source {
+            manifest: Default::default(),
             path: address.to_string().into(),
             definition: Definition { format: DefinitionFormat::Vsphere, guests, options: Vec::new() },
             mark: String::new(),

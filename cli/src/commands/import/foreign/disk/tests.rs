@@ -165,3 +165,56 @@ async fn files_outside_the_directory_and_incomplete_disks_are_refused() {
         assert!(why.contains(word), "{name}: {why}");
     }
 }
+
+#[tokio::test]
+async fn compressed_raw_disk_that_lacks_a_member_is_refused() {
+    let directory = Directory::new("head -c 1M disk.raw | gzip >half.raw.gz");
+    let declared = FileReference { raw_bytes: Some(2 << 20), ..FileReference::default() };
+    let data = DiskData::named(&directory.0.path().join("vm/half.raw.gz"), Some(&declared)).unwrap();
+    let disk = data.stream(&Screen::new(), 2 << 20).await.unwrap();
+    let whole = std::fs::read(directory.0.path().join("vm/disk.raw")).unwrap();
+    let streamed = disk.read(&mut [BlockWriter::expecting(&whole)]).unwrap_err();
+    let staged = data.prepare(&Screen::new(), 2 << 20).await.unwrap_err();
+    assert!(
+        streamed.text.contains("truncated") && staged.text.contains("truncated"),
+        "{streamed:?} {staged:?}"
+    );
+}
+
+#[tokio::test]
+async fn disk_of_a_running_guest_is_refused() {
+    use std::io::{Read as _, Write as _};
+    let directory = Directory::new("cp disk.raw locked.raw; mkdir locked.raw.lck");
+    let refusal = async |name| directory.import(name, FileReference::default()).await.unwrap_err().text;
+    assert!(refusal("locked.raw").await.contains("VMware has locked it"));
+
+    let mut qemu = Command::new("qemu-io");
+    qemu.args(["-f", "raw"]).arg(directory.0.path().join("vm/disk.raw"));
+    let mut qemu =
+        qemu.stdin(std::process::Stdio::piped()).stdout(std::process::Stdio::piped()).spawn().unwrap();
+    // It prompts once it has opened the file.
+    qemu.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    assert!(refusal("disk.raw").await.contains("a running guest has locked it"));
+    qemu.stdin.take().unwrap().write_all(b"quit\n").unwrap();
+    qemu.wait().unwrap();
+    assert!(directory.import("disk.raw", FileReference::default()).await.unwrap());
+}
+
+#[tokio::test]
+async fn disk_that_differs_from_the_manifest_is_refused() {
+    let directory = Directory::new(
+        "for n in 1 256 512; do cp disk.raw \"a ($n).raw\"; sha${n}sum --tag \"a ($n).raw\"; done | sed 's/$/\\r/' >a.mf",
+    );
+    let vm = directory.0.path().join("vm");
+    let find = |name: &str| Segment::whole(&vm.join(name)).ok();
+    let manifest = crate::commands::image::ApplianceManifest::read(&find("a.mf").unwrap(), find).unwrap();
+    for name in ["a (1).raw", "a (256).raw", "a (512).raw"] {
+        let disk = [find(name).unwrap()];
+        manifest.verify(&Screen::new(), &disk).await.unwrap();
+        std::fs::write(vm.join(name), vec![0; 2 << 20]).unwrap();
+        assert!(
+            manifest.verify(&Screen::new(), &disk).await.unwrap_err().text.contains("is damaged"),
+            "{name}"
+        );
+    }
+}
