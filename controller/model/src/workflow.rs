@@ -49,9 +49,6 @@ pub fn plan(
         };
     }
     rempart_api::with_workflows!(dispatch)?;
-    if matches!(workflow, Workflow::Restore(restore) if !restore.in_place) {
-        planner.warn_of_membership(urn);
-    }
     planner.finish()
 }
 

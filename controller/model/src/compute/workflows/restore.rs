@@ -122,6 +122,8 @@ impl Plan<Box<Restore>, InstanceSpec> for Planner<'_> {
         if let Some(settings) = settings {
             apply_metadata(&mut put, &settings.metadata);
             self.eject_unavailable_cd(&mut put);
+            let has_original = self.live(&backup.urn.sibling(Kind::Instance, &original.name)).is_some();
+            self.withhold_member_labels(&mut put, has_original);
             // cloud-init binds its network configuration to MAC addresses, and renews it only for a new instance-id.
             let macs = nics.iter().filter_map(|nic| match &self.state().get(nic)?.detail {
                 Detail::Nic(nic) => Some(nic.mac),

@@ -278,18 +278,26 @@ fn the_ports_of_a_network_are_limited() {
 }
 
 #[test]
-fn restoring_a_copy_with_the_member_labels_warns() {
+fn restored_copy_gets_the_member_labels_only_without_its_original() {
     let mut world = world();
     configure(&mut world, json!({"memberLabels": {"app": "web"}})).unwrap();
-    world.edit(&instance("client"), |put| _ = put.labels.insert("app".to_owned(), "web".to_owned())).unwrap();
+    let labels = [("app", "web"), ("team", "a")].map(|(key, value)| (key.to_owned(), value.to_owned()));
+    world.edit(&instance("client"), |put| put.labels.extend(labels)).unwrap();
     let backup = in_workspace(Kind::Backup, "old");
     world.created(&backup, json!({"instanceRef": "instances/client"}));
     world.converge();
     world.back_up(&backup, crate::BackupEvent::Stored(1));
-    let planned = world.plan(&instance("copy"), "restore", json!({"backup": "old"})).unwrap();
-    assert!(
-        planned.warnings.concat().contains("copy has the member labels of load balancer web"),
-        "{:?}",
-        planned.warnings
-    );
+    let restore = |world: &mut World, name: &str| {
+        let planned = world.plan(&instance(name), "restore", json!({"backup": "old"})).unwrap();
+        world.apply(crate::Command::Batch(Box::new(planned.batch.unwrap()))).unwrap();
+        (json!(*world.get(&instance(name)).labels), planned.warnings.concat())
+    };
+    let (labels, warnings) = restore(&mut world, "drill");
+    assert_eq!(labels, json!({"team": "a"}));
+    assert!(warnings.contains("drill does not get the labels app=web"), "{warnings}");
+
+    world.deleted(&instance("client"));
+    let (labels, warnings) = restore(&mut world, "successor");
+    assert_eq!(labels, json!({"app": "web", "team": "a"}));
+    assert!(warnings.contains("successor has the member labels of load balancer web"), "{warnings}");
 }

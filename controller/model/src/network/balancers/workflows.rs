@@ -14,14 +14,14 @@ use serde_json::json;
 
 use super::members::MAX_MEMBERS;
 use super::rules::MAX_FRONTENDS;
+use crate::core::command::PutCommand;
 use crate::core::object::{Detail, Object};
 use crate::core::planner::lookup::{absolute, invalid, named, workspace_of};
 use crate::core::planner::{Plan, Planner};
-use crate::core::refusal::{Refusal, RefusalClass};
+use crate::core::refusal::{Refusal, RefusalClass, list_names};
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
 use crate::network::balancers::backends::backends;
-use crate::network::desired::network_of;
 use frontends::{edit_ports, edit_proxy};
 
 impl Plan<Box<ConfigureBalancer>, LoadBalancerSpec> for Planner<'_> {
@@ -202,20 +202,35 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Warns if the labels of a restored instance make it a member, because clients would then be served its older data.
-    pub(crate) fn warn_of_membership(&mut self, urn: &Urn) {
+    /// Removes the labels by which load balancers would select a restored copy, because their clients would be served its older
+    /// data. An instance that replaces its lost original keeps them, with a warning.
+    pub(crate) fn withhold_member_labels(&mut self, put: &mut PutCommand, has_original: bool) {
         let state = self.state().clone();
-        let Some(instance) = state.get(urn) else { return };
-        let networks: BTreeSet<Urn> = state.linked(instance, Kind::Nic).filter_map(network_of).collect();
-        for balancer in networks.iter().flat_map(|network| state.balancers_in(network)) {
-            if backends(balancer.spec).any(|backend| balancer.selects(backend, instance)) {
+        let (name, mut withheld) = (put.urn.name(), BTreeSet::new());
+        for balancer in state.collection(&put.urn.sibling(Kind::LoadBalancer, "")) {
+            let Spec::LoadBalancer(spec) = &balancer.spec else { continue };
+            let selectors = backends(spec).filter_map(|backend| backend.target.member_labels.as_ref());
+            let matching = selectors
+                .filter(|labels| labels.iter().all(|(key, value)| put.labels.get(key) == Some(value)));
+            let keys: BTreeSet<String> = matching.flat_map(|labels| labels.keys().cloned()).collect();
+            if keys.is_empty() {
+                continue;
+            }
+            let balancer = balancer.urn.name();
+            if has_original {
+                let labels = list_names(keys.iter().map(|key| format!("{key}={}", put.labels[key])));
+                self.warn(message!(
+                    "balancer.labels-withheld",
+                    "{name} does not get the labels {labels}, because its original exists; add them to make it a member of load balancer {balancer}"
+                ));
+                withheld.extend(keys);
+            } else {
                 self.warn(message!(
                     "balancer.restored-member",
-                    "{} has the member labels of load balancer {}, and gets its connections once started; remove the labels to keep it out",
-                    urn.name(),
-                    balancer.object.urn.name()
+                    "{name} has the member labels of load balancer {balancer}, and gets its connections once started; remove the labels to keep it out"
                 ));
             }
         }
+        put.labels.retain(|key, _| !withheld.contains(key));
     }
 }
