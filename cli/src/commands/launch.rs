@@ -160,7 +160,7 @@ pub(crate) async fn run(session: &Session<'_>, run: &Run, files: GuestFiles) -> 
             Err(failure) if !is_new => return Err(failure),
             Err(failure) if run.rm_on_failure => return Err(undo(session, &instance, &plan, failure).await),
             Err(failure) => {
-                let next = "The instance is kept. To delete it with all its volumes: rempart remove";
+                let next = "The instance is kept. To delete it with its volumes: rempart remove";
                 return Err(failure.next(format!("{next} {}", run.name)));
             }
         }

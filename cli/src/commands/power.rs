@@ -41,9 +41,12 @@ pub(crate) struct Remove {
     more: Vec<String>,
     #[command(flatten)]
     consent: Consent,
-    /// Keep the data volumes
+    /// Keep the data volumes that were created with the instance too
     #[arg(long)]
     keep_data: bool,
+    /// Also delete the attached volumes that were created separately
+    #[arg(long, conflicts_with = "keep_data")]
+    all_volumes: bool,
     #[command(flatten)]
     dry_run: DryRunOption,
     #[command(flatten)]
@@ -153,7 +156,11 @@ pub(crate) async fn remove(session: &Session<'_>, remove: &Remove) -> Result<()>
     let names = [&remove.name].into_iter().chain(&remove.more);
     let instances = names.map(|name| session.urn(Kind::Instance, name)).collect::<Result<Vec<_>>>()?;
     let mut delete = Delete::default();
-    delete.data_volumes = if remove.keep_data { DataVolumes::None } else { DataVolumes::All };
+    if remove.keep_data {
+        delete.data_volumes = DataVolumes::None;
+    } else if remove.all_volumes {
+        delete.data_volumes = DataVolumes::All;
+    }
     let pending = plan_deletions(session, &instances, &delete).await?;
     for one in &pending {
         let name = full_name(one.urn());

@@ -37,6 +37,11 @@ fn dry_runs_change_nothing(alice: &CliUser) {
         has_row(&plan, "delete volume web-boot") && has_row(&plan, "keep volume web-data you chose"),
         "{plan}"
     );
+    alice.succeeds("volume create archive --size-gb 1");
+    alice.succeeds("volume attach web archive --no-wait");
+    let plan = alice.succeeds("remove web --dry-run");
+    assert!(has_row(&plan, "delete volume web-data") && has_row(&plan, "keep volume archive"), "{plan}");
+    assert!(has_row(&alice.succeeds("remove web --all-volumes --dry-run"), "delete volume archive"));
     let plan = json_of(alice, "create network back --dry-run");
     assert_eq!(plan["changes"].as_array().map(Vec::len), Some(4), "{plan}");
     alice.fails(NOT_FOUND, "get network back", &[]);
