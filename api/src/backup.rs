@@ -122,12 +122,11 @@ pub struct ScheduleSpec {
     #[schemars(range(min = 1, max = 8760))]
     #[serde(default = "default_every_hours")]
     pub every_hours: u32,
-    /// Number of most recent verified backups to keep per volume or instance, 1 to 1000; defaults to 1.
+    /// Number of most recent verified backups to keep per volume or instance, 1 to 1000; defaults to 14.
     #[schemars(range(min = 1, max = 1000))]
     #[serde(default = "default_keep")]
     pub keep: u32,
-    /// Volumes to back up, up to 64. If neither volumes nor instances are selected, all current and future volumes of the workspace
-    /// are backed up.
+    /// Volumes to back up, up to 64. A new schedule that selects neither volumes nor instances gets `allInstances` and `allVolumes`.
     #[schemars(length(max = 64), extend("x-reference" = ["block-storage"]))]
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub block_storage_refs: Vec<Reference>,
@@ -168,6 +167,11 @@ pub struct ScheduleSpec {
     #[schemars(range(min = 0, max = 1000))]
     #[schemars(extend("x-since" = 4))]
     pub keep_monthly: Option<u32>,
+    /// Backs up each current and future volume of the workspace separately, unless it is attached to an instance that the schedule
+    /// backs up. Cannot be combined with `blockStorageRefs`.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    #[schemars(extend("x-since" = 7))]
+    pub all_volumes: bool,
 }
 
 fn default_every_hours() -> u32 {
@@ -175,10 +179,18 @@ fn default_every_hours() -> u32 {
 }
 
 fn default_keep() -> u32 {
-    1
+    14
 }
 
 impl ScheduleSpec {
+    /// Returns whether any volumes or instances are selected. A stored schedule without any backs up every volume separately.
+    pub fn has_sources(&self) -> bool {
+        self.all_instances
+            || self.all_volumes
+            || !self.instance_refs.is_empty()
+            || !self.block_storage_refs.is_empty()
+    }
+
     /// Returns whether any field is set that requires cluster version 4.
     pub fn uses_calendar(&self) -> bool {
         self.all_instances
@@ -217,6 +229,7 @@ impl Default for ScheduleSpec {
             keep_daily: None,
             keep_weekly: None,
             keep_monthly: None,
+            all_volumes: false,
         }
     }
 }

@@ -282,7 +282,7 @@ kinds! {
         provider: Snapshots, scope: Workspace, metadata: RegionalWorkspace, since: 3, export: Imported(200),
         spec: backup::ScheduleSpec, status: Some(backup::ScheduleStatus),
         quota: None, parts: No, deletion: Last, command: Some(50), menu: None,
-        columns: [NAME, STATE, Computed("EVERY"), Text("KEEP", "/spec/keep"), Reference("VOLUMES", "/spec/blockStorageRefs"), REASON,
+        columns: [NAME, STATE, Computed("EVERY"), Text("KEEP", "/spec/keep"), Computed("VOLUMES"), REASON,
             Computed("INSTANCES"), Computed("AT"), Computed("ALSO-KEEP"), Time("NEXT-RUN", "/status/nextRunAt")],
     }
     BackupBucket {

@@ -63,6 +63,7 @@ pub mod region;
 pub mod release;
 pub mod rescue;
 pub mod response;
+pub mod safeguards;
 pub mod session;
 pub mod settings;
 pub mod sku;

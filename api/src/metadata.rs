@@ -66,7 +66,7 @@ impl ResourceView {
         serde_json::json!({
             "labels": map(&self.labels),
             "annotations": map(&self.annotations),
-            "extensions": map(&self.extensions),
+            "extensions": self.all_extensions(),
             "spec": self.spec,
         })
     }

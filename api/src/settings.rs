@@ -1,6 +1,6 @@
 //! Updates that keep the Rempart settings which they omit.
 //!
-//! A plain PUT replaces the whole resource. With [`KEEP_OMITTED`] in its body, each *setting* that it omits keeps its value, and `null`
+//! A plain PUT replaces all but the [safeguards](crate::safeguards). With [`KEEP_OMITTED`] in its body, each *setting* that it omits keeps its value, and `null`
 //! clears one. A setting is anything that SECA does not define:
 //!
 //! - an extension or annotation whose key begins with `rempart.`;
@@ -26,7 +26,7 @@ pub const SECTIONS: [&str; 3] = ["annotations", "extensions", "spec"];
 
 /// Fields of a backup schedule that express one choice. Giving one of them a value replaces them all.
 const ALTERNATIVES: [&[&str]; 2] =
-    [&["allInstances", "instanceRefs", "blockStorageRefs"], &["target", "bucketRef"]];
+    [&["allInstances", "allVolumes", "instanceRefs", "blockStorageRefs"], &["target", "bucketRef"]];
 
 /// Returns whether an extension gives the source or identity with which a resource was created. Backups and exports record those in
 /// their own way, and copy every other extension, including later ones.

@@ -29,13 +29,15 @@ pub fn is_detachable(holder: Kind, target: Kind) -> bool {
         || fields(holder).any(|(_, kind)| kind == target)
 }
 
-fn resolve(entry: &Json, kind: Kind, holder: &Urn) -> Option<Urn> {
+/// Returns the resource that an entry of the spec of `holder` names.
+pub fn resolve(entry: &Json, kind: Kind, holder: &Urn) -> Option<Urn> {
     let reference = Reference::deserialize(entry.get("deviceRef").unwrap_or(entry)).ok()?;
     // The server accepts only references to its own region.
     reference.resolve(kind, holder, reference.beside().region.as_deref().unwrap_or_default()).ok()
 }
 
-fn attached(resource: &Resource, holder: &Urn, state: &Object) -> Vec<Urn> {
+/// Returns the resources that are attached to `holder` in `state`.
+pub fn attached(resource: &Resource, holder: &Urn, state: &Object) -> Vec<Urn> {
     let spec = Json::Object(to_api(&resource.spec, state));
     let targets = fields(resource.kind).flat_map(|(field, kind)| {
         let entries = spec[field].as_array().map_or(std::slice::from_ref(&spec[field]), Vec::as_slice);

@@ -84,7 +84,8 @@ pub fn omitted_value(attribute: &Attribute, before: &Value, config: &Object, is_
     match attribute.name.as_str() {
         "power_state" => Value::from("on"),
         "zone" if is_new => Value::Unknown,
-        "zone" => before.clone(),
+        // A retention changes only if the configuration states it.
+        "zone" | "keep" if !is_new => before.clone(),
         protection::ATTRIBUTE => protection::omitted_value(before, config, is_new),
         _ => attribute.default.clone(),
     }

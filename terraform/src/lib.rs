@@ -20,6 +20,7 @@ pub mod dry_run;
 pub mod extra_attributes;
 pub mod firewall;
 pub mod first_boot;
+pub mod foreign_volumes;
 pub mod functions;
 pub mod hosts;
 pub mod invocation;

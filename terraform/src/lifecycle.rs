@@ -28,7 +28,7 @@ use crate::run::Run;
 use crate::schema::{Attribute, Presence, Type};
 use crate::upload::{self, DIGEST, is_already_exists};
 use crate::value::{Object, Value};
-use crate::{hosts, protection, rescue, restored, settings, ssh_keys};
+use crate::{foreign_volumes, hosts, protection, rescue, restored, settings, ssh_keys};
 
 /// Default timeout of every wait; `timeouts` overrides it.
 const TIMEOUT: Duration = Duration::from_secs(20 * 60);
@@ -75,6 +75,7 @@ impl Lifecycle<'_> {
             Ok(view) if is_recreated(known, &view) => (None, vec![recreated(&urn)]),
             Ok(mut view) => {
                 settings::hide_unmanaged(known, &mut view);
+                foreign_volumes::hide(self.resource, self.client, &urn, known, &mut view).await;
                 restored::add_source_image(self.client, known, &mut view).await;
                 let mut found = self.to_state(known, &urn, &view);
                 for secret in secrets(self.resource).filter(|_| is_untraced) {
@@ -99,6 +100,9 @@ impl Lifecycle<'_> {
         let resource = self.resource;
         let mut found = match resource.kind {
             Kind::Host => from_api(&resource.spec, &hosts::without_defaults(known, &view.spec)),
+            Kind::BackupSchedule => {
+                from_api(&resource.spec, &settings::without_default_sources(known, &view.spec))
+            }
             _ => from_api(&resource.spec, &view.spec),
         };
         if matches!(
@@ -131,7 +135,8 @@ impl Lifecycle<'_> {
         found.insert("labels".to_owned(), notes(&view.labels));
         found.insert("annotations".to_owned(), notes(&view.annotations));
         let mut extensions = view.extensions.clone();
-        let is_protected = protection::take(resource.kind, known, &mut extensions);
+        protection::hide(resource.kind, known, &mut extensions);
+        let is_protected = rempart_api::protection::is_protected(&view.all_extensions());
         found.insert("extensions".to_owned(), notes(&extensions));
         ssh_keys::separate(known, &mut found);
         let digest = view.annotations.as_ref().and_then(|notes| notes.get(DIGEST));

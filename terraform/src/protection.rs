@@ -3,7 +3,7 @@
 //! Invariants: the extension appears in `extensions` only if the configuration sets it there, so the two attributes never undo each
 //! other. A plan that deletes or replaces a protected resource fails, so that no apply stops half-way.
 
-use rempart_api::protection::{self, DELETION_PROTECTION, KINDS, ON};
+use rempart_api::protection::{DELETION_PROTECTION, KINDS, ON};
 use rempart_api::{Kind, StringMap, Urn};
 use serde_json::Value as Json;
 
@@ -65,14 +65,14 @@ pub fn add_to(planned: &Object, body: &mut Json) {
     }
 }
 
-/// Returns whether the server's `extensions` protect the resource, and removes the extension unless `known` lists it.
-pub fn take(kind: Kind, known: &Object, extensions: &mut Option<StringMap>) -> bool {
-    let Some(extensions) = extensions.as_mut().filter(|_| KINDS.contains(&kind)) else { return false };
-    let is_protected = protection::is_protected(extensions);
-    if *extension(known) == Value::Null {
+/// Removes the extension from the server's `extensions`, unless `known` lists it.
+pub fn hide(kind: Kind, known: &Object, extensions: &mut Option<StringMap>) {
+    if let Some(extensions) = extensions
+        && KINDS.contains(&kind)
+        && *extension(known) == Value::Null
+    {
         extensions.remove(DELETION_PROTECTION);
     }
-    is_protected
 }
 
 /// Returns the error for deleting a protected resource.

@@ -7,7 +7,7 @@ use rempart_api::client::Client;
 use rempart_api::failover::FAILOVER;
 use rempart_api::hardware::{PROFILE, SMBIOS_UUID, WATCHDOG};
 use rempart_api::workflow::ChangeAction;
-use rempart_api::{Kind, ResourceView, settings};
+use rempart_api::{Kind, ResourceView, safeguards, settings};
 use serde_json::Value as Json;
 
 use crate::diagnostics::{full_name, warning};
@@ -65,6 +65,23 @@ pub fn is_import(known: &Object) -> bool {
     known.get("state").and_then(Value::text).is_none()
 }
 
+/// Returns the spec of a schedule without the sources that the server has chosen because the state `known` selects none.
+pub fn without_default_sources(known: &Object, spec: &Json) -> Json {
+    let selects = |name: &str| match known.get(name) {
+        Some(Value::Bool(all)) => *all,
+        Some(Value::List(listed)) => !listed.is_empty(),
+        _ => false,
+    };
+    let is_chosen =
+        ["all_instances", "all_volumes", "instance_refs", "block_storage_refs"].into_iter().any(selects);
+    let mut spec = spec.clone();
+    if !is_chosen && spec["allInstances"] == true && spec["allVolumes"] == true {
+        spec["allInstances"] = Json::Null;
+        spec["allVolumes"] = Json::Null;
+    }
+    spec
+}
+
 /// Returns a warning with the backups that the planned change of a schedule releases.
 pub async fn warn_of_released_backups(
     resource: &Resource,
@@ -75,7 +92,9 @@ pub async fn warn_of_released_backups(
     let is_update =
         *prior != plan.state && plan.replacing.is_empty() && plan.state.values().all(Value::is_known);
     let urn = urn_of(resource, prior).filter(|urn| urn.kind() == Kind::BackupSchedule && is_update)?;
-    let preview = client.plan_put(&urn, &body(resource, &plan.state)).await.ok()?;
+    let mut planned = body(resource, &plan.state);
+    safeguards::clear_removed(urn.kind(), &body(resource, prior), &mut planned);
+    let preview = client.plan_put(&urn, &planned).await.ok()?;
     let names: Vec<&str> = preview.resources(ChangeAction::Delete).map(|backup| backup.name()).collect();
     let detail = format!("Its new retention does not keep: {}.", names.join(", "));
     (!names.is_empty()).then(|| warning(format!("{} will delete backups", full_name(&urn)), detail))

@@ -31,7 +31,10 @@ async fn deleting_a_tenant_requires_suspension_and_removes_its_guests() {
         }
         other => panic!("{other:?}"),
     }
-    lab.operator.put(&tenant, &json!({ "spec": { "owners": ["alice"] } })).await.expect("back");
+    lab.operator
+        .put(&tenant, &json!({ "spec": { "owners": ["alice"], "suspended": false } }))
+        .await
+        .expect("back");
     lab.alice.act(&instance("web"), "start").await.expect("it is hers again");
     lab.wait_for_status(&instance("web"), "to be on again", power("on")).await;
 

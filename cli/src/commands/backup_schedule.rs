@@ -4,7 +4,7 @@ use std::io::IsTerminal as _;
 
 use rempart_api::backup::ScheduleSpec;
 use rempart_api::workflow::{ChangeAction, Plan};
-use rempart_api::{Kind, Reference, Urn};
+use rempart_api::{Kind, Reference, Urn, safeguards};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
@@ -22,7 +22,7 @@ use crate::plumbing::workflow::{self, DryRunOption};
 pub(crate) enum Command {
     /// Create a backup schedule, or change some of its settings
     #[command(after_help = "\
-Examples: rempart backup-schedule set nightly --all-instances --at 02:30 --time-zone Europe/Paris
+Examples: rempart backup-schedule set nightly --all-instances --all-volumes --at 02:30 --time-zone Europe/Paris
           rempart backup-schedule set nightly --keep-daily 7 --keep-weekly 4 --keep-monthly 6
           rempart backup-schedule set db --instance db-1 --every-hours 6 --keep 8 --quiesce --bucket mine
 
@@ -49,8 +49,8 @@ pub(crate) struct Set {
     /// Back up all current and future instances of the workspace
     #[arg(long, conflicts_with = "instances")]
     all_instances: bool,
-    /// Back up all current and future volumes of the workspace, each separately
-    #[arg(long, conflicts_with_all = ["instances", "volumes", "all_instances"])]
+    /// Back up each current and future volume of the workspace separately, except those of the selected instances
+    #[arg(long, conflicts_with = "volumes")]
     all_volumes: bool,
     /// Time of day, or "any" (default: any, and the first backup starts at once)
     #[arg(long, value_name = "HH:MM", value_parser = start_time)]
@@ -61,7 +61,7 @@ pub(crate) struct Set {
     /// Hours between backups; with --at, a divisor or multiple of 24 (default: 24)
     #[arg(long, value_name = "HOURS", value_parser = clap::value_parser!(u32).range(1..=8760))]
     every_hours: Option<u32>,
-    /// Keep this many of the newest backups (default: 1)
+    /// Keep this many of the newest backups (default: 14)
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=1000))]
     keep: Option<u32>,
     /// Keep one backup per day for this many days; 0 turns it off
@@ -123,6 +123,7 @@ impl Set {
             fields.push(("instanceRefs", references(Kind::Instance, &self.instances)?));
             fields.push(("blockStorageRefs", references(Kind::BlockStorage, &self.volumes)?));
             fields.push(("allInstances", json!(self.all_instances.then_some(true))));
+            fields.push(("allVolumes", json!(self.all_volumes.then_some(true))));
         }
         fields.extend(self.at.as_ref().map(|at| ("at", json!(at.0))));
         fields.extend(self.time_zone.as_ref().map(|zone| ("timeZone", json!(zone))));
@@ -156,14 +157,11 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
             "To create it, select its sources with --instance, --volume, --all-instances or --all-volumes",
         ));
     }
-    let mut spec = existing.as_ref().map_or_else(|| json!(ScheduleSpec::default()), |view| view.spec.clone());
-    merge_fields(&mut spec, &fields);
-    let body = json!({ "spec": spec });
-    if existing.is_none() {
-        let mut stated = json!({});
-        merge_fields(&mut stated, &fields);
-        warn_of_default_retention(session, &schedule, &stated);
-    }
+    let spec = existing.as_ref().map_or_else(|| json!(ScheduleSpec::default()), |view| view.spec.clone());
+    let before = json!({ "spec": spec });
+    let mut body = before.clone();
+    merge_fields(&mut body["spec"], &fields);
+    safeguards::clear_removed(Kind::BackupSchedule, &before, &mut body);
     if set.dry_run.dry_run {
         let plan = session
             .client
@@ -182,21 +180,6 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
     };
     session.screen.note(&format!("{verb} {}.", full_name(&schedule)));
     output::one(session.screen, Kind::BackupSchedule, &view)
-}
-
-/// Warns if the `spec` of a new schedule leaves the number of recent backups to the default.
-pub(crate) fn warn_of_default_retention(session: &Session<'_>, schedule: &Urn, spec: &Value) {
-    if spec["keep"].is_null() {
-        let has_periods =
-            ["keepDaily", "keepWeekly", "keepMonthly"].iter().any(|field| spec[*field].as_u64() > Some(0));
-        session.screen.note(&format!(
-            "warning: keep defaults to 1, so {} keeps only the newest backup of each source{}. To keep more: rempart backup-schedule \
-             set {} --keep COUNT",
-            full_name(schedule),
-            if has_periods { " besides the daily, weekly or monthly ones" } else { "" },
-            schedule.name()
-        ));
-    }
 }
 
 /// Lists the backups that writing `body` to a schedule would release, and returns whether there are any.

@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::path::PathBuf;
 
-use rempart_api::{Kind, ProblemType, ResourceView, Urn};
+use rempart_api::{Kind, ProblemType, ResourceView, Urn, safeguards};
 use serde_json::{Value, json};
 
 use crate::args::WaitOptions;
@@ -196,6 +196,7 @@ async fn read_and_write<T>(
         if body == before && !write_unchanged {
             return Ok((outcome, view));
         }
+        safeguards::clear_removed(urn.kind(), &before, &mut body);
         if attempt == 1 {
             crate::plumbing::preflight::warn_of_write(session, urn, &body).await;
         }

@@ -72,6 +72,11 @@ impl State {
         }
         for schedule in of_kind(Kind::BackupSchedule) {
             let Spec::BackupSchedule(spec) = &schedule.spec else { continue };
+            let refused = schedule.detail.schedule().and_then(|detail| detail.refused.as_ref());
+            if let Some(refused) = refused.filter(|refused| refused.alert_at <= now) {
+                let resource = affected(&schedule.urn, Some(refused.reason.clone()));
+                raise((EventType::BackupRefused, schedule.uid), Some(resource));
+            }
             for volume in overdue_volumes(self, schedule, spec).into_iter().filter_map(|urn| self.get(urn)) {
                 raise((EventType::BackupMissing, volume.uid), Some(affected(&volume.urn, None)));
             }

@@ -20,6 +20,7 @@ pub(crate) mod ownership;
 pub(crate) mod planner;
 pub(crate) mod planted;
 pub(crate) mod refusal;
+pub(crate) mod safeguards;
 pub(crate) mod spec;
 pub(crate) mod state;
 pub(crate) mod stored_failures;

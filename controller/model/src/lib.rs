@@ -61,8 +61,8 @@ pub use self::core::command::{
     ObjectReport, ObjectStorageCommand, ObjectStorageEvent, OrphanAction, OrphanCommand, PlaceCommand,
     PowerAction, PowerCommand, PutCommand, RecoveryCommand, RecoveryState, RedeemCommand, RefusedCall,
     ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, ResumeCommand, RevertCommand,
-    SnapshotsReport, StoredControlPlane, TakenSnapshot, TokenUse, UnlockCommand, UpgradeCommand,
-    VolumeReport, WindDownCommand,
+    ScheduleCommand, SnapshotsReport, StoredControlPlane, TakenSnapshot, TokenUse, UnlockCommand,
+    UpgradeCommand, VolumeReport, WindDownCommand,
 };
 pub use self::core::conflicts;
 pub use self::core::envelope::{DecodeError, ENVELOPE_FORMAT, Envelope};
@@ -79,11 +79,11 @@ pub use self::core::object::{
     MachineType, MeteredPeriod, Meters, MigrationDetail, MigrationMember, MigrationTraits, ModelDetail,
     ModelFootprint, NatGatewayDetail, NicDetail, Object, ObservedState, OffCause, OpenInterval,
     OrderChallenges, OrderFailure, Owner, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize,
-    Placement, Preflight, Proof, ProxyState, PublicIpDetail, ReadError, RescueMode, RescueSystem,
-    RestoredFrom, RetainedCertificate, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail,
-    ServedCertificate, ServiceDetail, ServiceReport, ServiceState, SessionDetail, SnapshotDetail,
-    SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel, StoredPasskey, TargetDetail,
-    UserDetail, VolumeBackups, VolumeDetail,
+    Placement, Preflight, Proof, ProxyState, PublicIpDetail, ReadError, RefusedBackups, RescueMode,
+    RescueSystem, RestoredFrom, RetainedCertificate, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp,
+    ScheduleDetail, ServedCertificate, ServiceDetail, ServiceReport, ServiceState, SessionDetail,
+    SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel, StoredPasskey,
+    TargetDetail, UserDetail, VolumeBackups, VolumeDetail,
 };
 #[cfg(feature = "planted")]
 pub use self::core::planted::plant;
@@ -147,7 +147,7 @@ pub use storage::backups::lineage::{GenerationRetention, base_of, inherited_veri
 pub use storage::backups::targets::{is_forgotten, needs_probe, needs_scan};
 pub use storage::backups::{
     BackupTask, ScheduledAction, VOLUME_GROWN, backup_task, backups_of, backups_to_reverify, check_time_zone,
-    scheduled, volumes_without_backup,
+    schedule_reports, scheduled, select_default_sources, volumes_without_backup,
 };
 pub use storage::snapshots::desired::DesiredSnapshot;
 pub use storage::volumes::desired::{DesiredUpload, DesiredVolume, ResourceOrigin};

@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 
 use rempart_api::audit::activity;
-use rempart_api::{Metadata, MetadataVariant, Phase, Provider, ResourceView, Status, Urn};
+use rempart_api::safeguards::KEPT_EXTENSIONS;
+use rempart_api::{Metadata, MetadataVariant, Phase, Provider, ResourceView, Status, StringMap, Urn};
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
@@ -99,13 +100,15 @@ pub fn view_in<'a>(
     object: &'a Object,
     requested_urn: &Urn,
     show: ViewOptions<'_>,
-    context: ViewContext,
+    mut context: ViewContext,
 ) -> View<'a> {
-    let map = |map: &rempart_api::StringMap| (!map.is_empty()).then(|| map.clone());
+    let map = |map: &StringMap| (!map.is_empty()).then(|| map.clone());
+    let (extensions, kept_extensions) = object.stated_and_kept_extensions();
+    context.fields.set_some(KEPT_EXTENSIONS, map(&kept_extensions));
     ResourceView {
         labels: map(&object.labels),
         annotations: map(&object.annotations),
-        extensions: map(&object.extensions),
+        extensions: map(&extensions),
         metadata: metadata(state, object, requested_urn, show.verb),
         spec: spec(object, show),
         status: if object.urn.kind().info().has_status {

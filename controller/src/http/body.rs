@@ -4,6 +4,7 @@ use rempart_api::action::Resize;
 use rempart_api::additions::OlderClient;
 use rempart_api::fields::{self, UnknownField};
 use rempart_api::migration::Drain;
+use rempart_api::safeguards::OmittedSafeguards;
 use rempart_api::settings::{self, KEEP_OMITTED};
 use rempart_api::storage::BlobSpec;
 use rempart_api::{Kind, ProblemSource, StringMap, Urn, json};
@@ -52,7 +53,7 @@ pub(super) fn read_put(
         }
     };
     let older_client = older_client.map(|version| OlderClient::new(version, urn.kind(), json));
-    Ok((Body { older_client, ..body }, unknown))
+    Ok((Body { older_client, omitted: OmittedSafeguards::of(urn.kind(), json), ..body }, unknown))
 }
 
 fn read_replacement(urn: &Urn, region: &str, json: &Value) -> Result<(Body, Vec<UnknownField>), ApiError> {
@@ -67,7 +68,7 @@ fn read_replacement(urn: &Urn, region: &str, json: &Value) -> Result<(Body, Vec<
     match (metadata, parse_spec(urn, json), labels, annotations, map(json, "extensions")) {
         (Ok(()), Ok(spec), Ok(labels), Ok(annotations), Ok(extensions)) => {
             let unknown = json.get("spec").map(|spec| fields::unknown(urn.kind(), spec)).unwrap_or_default();
-            Ok((Body { labels, annotations, extensions, spec, stated: None, older_client: None }, unknown))
+            Ok((Body { labels, annotations, extensions, spec, ..Body::placeholder() }, unknown))
         }
         (metadata, spec, labels, annotations, extensions) => {
             let failures = [metadata.err(), spec.err(), labels.err(), annotations.err(), extensions.err()];

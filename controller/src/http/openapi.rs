@@ -320,6 +320,13 @@ fn status(kind: Kind, schemas: &mut SchemaGenerator) -> Option<Value> {
         let description = "URN of the instance, network or workspace that this resource was created for";
         status["properties"] = json!({ "owner": { "type": "string", "description": description } });
     }
+    if !rempart_api::safeguards::extensions(kind).is_empty() {
+        status["properties"][rempart_api::safeguards::KEPT_EXTENSIONS] = json!({
+            "type": "object",
+            "additionalProperties": { "type": "string" },
+            "description": "The extensions that are in force although the last PUT omitted them, such as deletion protection",
+        });
+    }
     status["properties"]["messageId"] = schemas.subschema_for::<MessageId>().to_value();
     status["properties"]["messageId"]["description"] =
         "The id of the message in the newest condition, for its translation".into();

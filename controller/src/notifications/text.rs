@@ -117,6 +117,10 @@ fn english(event: EventType) -> (&'static str, &'static str) {
             "Instances were stopped for maintenance",
             "These instances could not be moved, and are shut down for the maintenance of their host. They start again afterwards.",
         ),
+        EventType::BackupRefused => (
+            "Scheduled backups cannot start",
+            "The due backups of these schedules were refused. They start within a minute once you have removed the cause.",
+        ),
         EventType::BackupMissing => (
             "Backups are missing",
             "These volumes have had no verified backup for two intervals of their schedule. Check the schedule's status and your \
@@ -184,6 +188,10 @@ fn french(event: EventType) -> (&'static str, &'static str) {
         EventType::StoppedForMaintenance => (
             "Des instances sont arrêtées pour maintenance",
             "Ces instances n’ont pas pu être déplacées et sont arrêtées pendant la maintenance de leur hôte. Elles redémarreront ensuite.",
+        ),
+        EventType::BackupRefused => (
+            "Des sauvegardes planifiées ne peuvent pas démarrer",
+            "Les sauvegardes prévues par ces planifications ont été refusées. Elles démarreront dans la minute une fois la cause levée.",
         ),
         EventType::BackupMissing => (
             "Des sauvegardes sont manquantes",

@@ -279,6 +279,7 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
             rempart_model::RecoveryCommand::Attempted(..) => return None,
         },
         Command::Billing(BillingCommand::Tick)
+        | Command::Schedule(_)
         | Command::Notification(_)
         | Command::ObjectStorage(_)
         | Command::Audit(_)

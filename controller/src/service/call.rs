@@ -6,6 +6,7 @@ use rempart_api::action::{InstanceAction, Resize};
 use rempart_api::additions::OlderClient;
 use rempart_api::fleet::{Orphans, Repair};
 use rempart_api::migration::DrainFallback;
+use rempart_api::safeguards::OmittedSafeguards;
 use rempart_api::storage::{BlobSpec, Unlock};
 use rempart_api::trace::Connection;
 use rempart_api::workflow::{Mode, Plan, Workflow};
@@ -435,6 +436,9 @@ pub struct Body {
     /// Present if the client is older than this controller. A leader of 0.4.0 ignores it.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub older_client: Option<OlderClient>,
+    /// The safeguards that the request does not mention, and therefore keeps.
+    #[serde(default)]
+    pub omitted: OmittedSafeguards,
 }
 
 impl Body {
@@ -447,6 +451,7 @@ impl Body {
             spec: Spec::from(WorkspaceSpec::default()),
             stated: None,
             older_client: None,
+            omitted: OmittedSafeguards::default(),
         }
     }
 }

@@ -115,6 +115,8 @@ impl Service {
             uid: mint(),
             host: None,
         };
+        put.keep_extensions(state, &body.omitted.extensions);
+        rempart_model::select_default_sources(state, &mut put);
         // Sealed once, here: forwarded and retried calls carry their secrets in plaintext, protected by TLS.
         put.spec.check_clear_secrets()?;
         rempart_model::check_references(state, &put)?;

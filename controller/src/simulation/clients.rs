@@ -488,6 +488,6 @@ impl Client {
 pub(super) fn put(urn: Urn, spec: &Value, if_unmodified_since: Option<u64>) -> Call {
     let spec = Spec::parse(urn.kind(), spec).unwrap();
     let (labels, annotations, extensions) = (StringMap::new(), StringMap::new(), StringMap::new());
-    let body = Box::new(Body { labels, annotations, extensions, spec, stated: None, older_client: None });
+    let body = Box::new(Body { labels, annotations, extensions, spec, ..Body::placeholder() });
     Call::Put { urn, if_unmodified_since, body }
 }

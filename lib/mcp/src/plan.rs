@@ -156,18 +156,19 @@ impl Plan {
                 "labels": view.labels, "annotations": view.annotations, "extensions": view.extensions, "spec": spec,
             });
             // The plan is bound to this version, and has to show the result.
-            let body = rempart_api::settings::merge(urn.kind(), &json!(view), &body);
+            let mut body = rempart_api::settings::merge(urn.kind(), &json!(view), &body);
             let changes = changes(view, &body);
             if changes.is_empty() {
                 return Ok((format!("{name} is already up to date: nothing to do."), None));
             }
+            rempart_api::safeguards::clear_removed(urn.kind(), &json!(view), &mut body);
             let summary = format!("{name} would change: {}.", changes.join("; "));
             return Ok((summary, Some(Plan { urn, version, created_at, step: Step::Write(body) })));
         }
         let existing = existing.ok_or_else(|| format!("{name} not found"))?;
         let (summary, step) = match desired.action {
             Action::Workflow(action) => return Err(format!("{action} cannot be planned without a dry run")),
-            Action::Delete if existing.extensions.as_ref().is_some_and(protection::is_protected) => {
+            Action::Delete if protection::is_protected(&existing.all_extensions()) => {
                 return Err(format!("{name} has deletion protection, which only the user can turn off"));
             }
             Action::Delete => (deletion_effects(name, urn.kind()), Step::Delete),

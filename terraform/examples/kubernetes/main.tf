@@ -56,9 +56,9 @@ resource "rempart_instance" "node" {
   ssh_keys        = var.ssh_keys
   user_data       = local.user_data[each.key]
 
-  # The CSI driver attaches the data volumes, and a node reads its user data only once.
+  # A node reads its user data only once.
   lifecycle {
-    ignore_changes = [data_volumes, user_data]
+    ignore_changes = [user_data]
   }
 }
 

@@ -94,7 +94,7 @@ impl Lifecycle<'_> {
                     return Ok(false);
                 }
                 // A saved plan may predate the protection. A protected resource must not even be detached.
-                Ok(view) if view.extensions.as_ref().is_some_and(is_protected) => {
+                Ok(view) if is_protected(&view.all_extensions()) => {
                     return Err(vec![protection::deletion_error(urn)]);
                 }
                 Ok(_) => self.client.delete(urn).await,

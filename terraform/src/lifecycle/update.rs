@@ -14,6 +14,7 @@ use crate::conflict::RetrySchedule;
 use crate::convert::{from_api, is_same};
 use crate::diagnostics::{error, from_failure, full_name};
 use crate::extra_attributes::add_untraced;
+use crate::foreign_volumes::put_keeping;
 use crate::protocol::Diagnostic;
 use crate::schema::{Attribute, Type};
 use crate::value::{Object, Value};
@@ -81,7 +82,8 @@ impl Lifecycle<'_> {
                 // The state of a restored volume has the image of its original, and the server has none.
                 body["spec"]["sourceImageRef"] = stored.spec["sourceImageRef"].clone();
             }
-            let written = self.write(run, timeout(planned, "update"), || self.client.put(&urn, &body)).await;
+            let put = || put_keeping(self.resource, self.client, &urn, prior, &body);
+            let written = self.write(run, timeout(planned, "update"), put).await;
             written.map_err(|failure| refused("change", failure))?;
         }
         let switch_system = || rescue::apply(self.resource, self.client, &urn, prior, planned);
@@ -154,7 +156,7 @@ impl Lifecycle<'_> {
         let waited = self.wait(urn, Goal::Active, timeout(planned, "update")).await;
         if let WaitResult::Reached(Some(view)) = &waited
             && resize::is_planned(urn, &from_api(&self.resource.spec, &view.spec), planned)
-            && let Err(failure) = self.client.put(urn, body).await
+            && let Err(failure) = put_keeping(self.resource, self.client, urn, planned, body).await
         {
             return WaitResult::Failed(resize::refusal(self.resource, urn, &failure));
         }

@@ -229,6 +229,7 @@ impl Model {
                     uid: Uuid::now_v7(),
                     host: None,
                 };
+                rempart_model::select_default_sources(&self.state, &mut put);
                 put.spec.check_clear_secrets().map_err(ExpectedError::from_refusal)?;
                 check_references(&self.state, &put).map_err(ExpectedError::from_refusal)?;
                 check_ssh_keys(&self.state, &put).map_err(ExpectedError::from_refusal)?;

@@ -248,7 +248,7 @@ fn backup_schedules(alice: &CliUser) {
     alice.fails(NOT_FOUND, "backup-schedule set nightly --at 02:30", &["does not exist", "--all-instances"]);
     let mut expected = json!({
         "allInstances": true, "at": "02:30", "timeZone": "Europe/Paris", "everyHours": 24,
-        "keep": 1, "keepDaily": 7, "keepWeekly": 4, "keepMonthly": 6,
+        "keep": 14, "keepDaily": 7, "keepWeekly": 4, "keepMonthly": 6,
     });
     assert_eq!(set(&format!("--all-instances --at 2:30 --time-zone Europe/Paris {retention}")), expected);
     (expected["everyHours"], expected["quiesce"]) = (json!(6), json!(true));
@@ -275,6 +275,6 @@ fn backup_schedules(alice: &CliUser) {
     assert_eq!(spec["allInstances"], Value::Null);
     assert_eq!(
         set("--all-volumes --at any --no-quiesce --keep 3 --keep-weekly 0 --keep-monthly 0"),
-        json!({ "timeZone": "Europe/Paris", "everyHours": 6, "keep": 3, "keepDaily": 7 })
+        json!({ "timeZone": "Europe/Paris", "everyHours": 6, "keep": 3, "keepDaily": 7, "allVolumes": true })
     );
 }

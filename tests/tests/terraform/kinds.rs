@@ -66,7 +66,9 @@ async fn every_kind_is_imported_and_its_drift_detected() {
         assert!(differs("labels") && differs("annotations"), "{urn}");
         for one in resource.spec.iter().filter(|one| !one.member.is_empty()) {
             let is_changed = after.get(&one.member) != before.get(&one.member);
-            assert_eq!(differs(&one.name), is_changed, "{urn}: {}", one.name);
+            // A volume that another client has attached is not a difference.
+            let is_drift = is_changed && one.name != "data_volumes";
+            assert_eq!(differs(&one.name), is_drift, "{urn}: {}", one.name);
         }
         let (planned, _) =
             provider.plan(&resource.type_name, Some(&found), &config).await.unwrap_or_default();
@@ -106,7 +108,7 @@ async fn omitted_defaults_cause_no_difference(fixture: &Fixture) {
         "name": "nightly", "at": "02:30", "time_zone": "UTC", "keep_daily": 7, "keep_weekly": 0, "all_instances": false,
     }));
     let created = provider.create(schedule, &config).await;
-    assert_eq!([&created["every_hours"], &created["keep"]], [&json!(24).into(), &json!(1).into()]);
+    assert_eq!([&created["every_hours"], &created["keep"]], [&json!(24).into(), &json!(14).into()]);
     let read = provider.read(schedule, &created).await.expect("it exists");
     assert_eq!(provider.plan(schedule, Some(&read), &config).await, Ok((read.clone(), vec![])));
     assert_eq!(provider.apply(schedule, Some(&read), None).await, (None, vec![]));

@@ -297,9 +297,9 @@ pub(crate) fn samples() -> Vec<Sample> {
         ),
         sample(
             in_workspace(Kind::BackupSchedule, "other"),
-            json!({ "at": "03:00" }),
+            json!({ "at": "03:00", "instanceRefs": ["item"] }),
             json!({
-                "bucketRef": "item", "allInstances": true, "at": "02:30", "timeZone": "Europe/Paris", "keepDaily": 7, "keepWeekly": 4,
+                "bucketRef": "item", "allInstances": true, "allVolumes": true, "at": "02:30", "timeZone": "Europe/Paris", "keepDaily": 7, "keepWeekly": 4,
                 "keepMonthly": 0,
             }),
         ),

@@ -4,4 +4,10 @@ import type { Resource } from "./resource";
 
 export const DELETION_PROTECTION = "rempart.lifecycle/deletion-protection";
 
-export const isProtected = ({ extensions }: Pick<Resource, "extensions">) => extensions?.[DELETION_PROTECTION] === "on";
+type Extended = Pick<Resource, "extensions"> & { status?: unknown };
+
+/** Returns an extension that is a safeguard. The status has it if the last PUT omitted it. */
+export const safeguardOf = ({ extensions, status }: Extended, key: string): string | undefined =>
+  extensions?.[key] ?? (status as { keptExtensions?: Record<string, string> } | undefined)?.keptExtensions?.[key];
+
+export const isProtected = (view: Extended) => safeguardOf(view, DELETION_PROTECTION) === "on";

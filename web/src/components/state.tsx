@@ -29,9 +29,8 @@ const STALLED_MS = 60_000;
 /** Returns whether a resource has failed or stalled. */
 export function needsAttention(view: Any): boolean {
   const newest = view.status?.conditions?.[0];
-  return (
-    view.status?.state === "error" || Boolean(newest?.reason && Date.now() - Date.parse(newest.lastTransitionAt) > STALLED_MS)
-  );
+  if (view.status?.state === "error" || newest?.reason === "BackupRefused") return true;
+  return Boolean(newest?.reason && Date.now() - Date.parse(newest.lastTransitionAt) > STALLED_MS);
 }
 
 export function Badge({ tone, children }: { tone: Tone; children: string }) {

@@ -23,8 +23,9 @@ const timingOf = ({ everyHours = 24, at, timeZone = "UTC" }: BackupScheduleSpec)
 const retentionOf = (spec: BackupScheduleSpec) =>
   RETENTION.flatMap((rule) => (spec[rule] ? t.labelled(t.retentionRules[rule], number(spec[rule])) : [])).join(" · ");
 
-function sourcesOf({ allInstances, instanceRefs = [], blockStorageRefs = [] }: BackupScheduleSpec): string {
+function sourcesOf({ allInstances, allVolumes, instanceRefs = [], blockStorageRefs = [] }: BackupScheduleSpec): string {
   const named = [...instanceRefs, ...blockStorageRefs].map((item) => nameOf(item.resource));
+  if (allVolumes) return allInstances ? t.coverage.everything : formatList([t.coverage.allVolumes, ...named]);
   if (allInstances) return formatList([t.coverage.allInstances, ...named]);
   return named.length ? formatList(named) : t.coverage.allVolumes;
 }
@@ -75,8 +76,8 @@ export function Schedules({ scope }: { scope: Scope }) {
 /** Common intervals, in hours. */
 const USUAL = [1, 6, 12, 24, 168];
 
-const COVERAGE = ["allVolumes", "allInstances", "block-storages", "instances"] as const;
-/** Everything of a kind, or the collection from which the user selects. */
+const COVERAGE = ["everything", "allInstances", "allVolumes", "block-storages", "instances"] as const;
+/** The server's default, everything of a kind, or the collection from which the user selects. */
 type Coverage = (typeof COVERAGE)[number];
 
 function NewSchedule({ scope }: { scope: Scope }) {
@@ -85,7 +86,7 @@ function NewSchedule({ scope }: { scope: Scope }) {
   const [at, setAt] = useState("");
   const [timeZone, setTimeZone] = useState(() => Intl.DateTimeFormat().resolvedOptions().timeZone);
   const [retention, setRetention] = useState<Retention>({ keep: "14", keepDaily: "", keepWeekly: "", keepMonthly: "" });
-  const [coverage, setCoverage] = useState<Coverage>("allVolumes");
+  const [coverage, setCoverage] = useState<Coverage>("everything");
   const [selected, select] = useState<string[]>([]);
   const [quiesce, setQuiesce] = useState(false);
   const [bucket, setBucket] = useState("");
@@ -101,6 +102,7 @@ function NewSchedule({ scope }: { scope: Scope }) {
     ...(usesCalendar && timeZone && { timeZone }),
     ...Object.fromEntries(rules.map((rule) => [rule, Number(retention[rule])])),
     ...(coverage === "allInstances" && { allInstances: true }),
+    ...(coverage === "allVolumes" && { allVolumes: true }),
     ...(coverage === "instances" && { instanceRefs: references }),
     ...(coverage === "block-storages" && { blockStorageRefs: references }),
     ...optionsOf(quiesce, bucket),
@@ -117,8 +119,8 @@ function NewSchedule({ scope }: { scope: Scope }) {
         setAt(asText(spec.at));
         setTimeZone(asText(spec.timeZone) || (spec.at ? "UTC" : timeZone));
         setRetention(Object.fromEntries(RETENTION.map((rule) => [rule, asText(spec[rule])])) as Retention);
-        if (spec.allInstances === true) setCoverage("allInstances");
-        else setCoverage(instances.length ? "instances" : volumes.length ? "block-storages" : "allVolumes");
+        if (!spec.allInstances !== !spec.allVolumes) setCoverage(spec.allInstances ? "allInstances" : "allVolumes");
+        else setCoverage(instances.length ? "instances" : volumes.length ? "block-storages" : "everything");
         select((instances.length ? instances : volumes).map(asTarget));
         setQuiesce(spec.quiesce === true);
         setBucket(asTarget(spec.bucketRef));

@@ -58,14 +58,8 @@ pub(super) async fn prepare(session: &Session<'_>, wanted: &mut DesiredResource)
         ));
     }
     wanted.body = session.client.keeping_omitted(kind, wanted.existing.as_ref(), &wanted.body);
-    match (kind, &wanted.existing) {
-        (Kind::BackupSchedule, None) => {
-            backup_schedule::warn_of_default_retention(session, &wanted.urn, &wanted.body["spec"])
-        }
-        (Kind::BackupSchedule, Some(_)) => {
-            _ = backup_schedule::list_released(session, &wanted.urn, &wanted.body).await?
-        }
-        _ => {}
+    if kind == Kind::BackupSchedule && wanted.existing.is_some() {
+        backup_schedule::list_released(session, &wanted.urn, &wanted.body).await?;
     }
     Ok(())
 }

@@ -131,7 +131,7 @@ pub(super) fn document(urn: &Urn, view: &ResourceView) -> Value {
     for (name, all) in [
         ("labels", non_empty(&view.labels)),
         ("annotations", non_empty(&view.annotations)),
-        ("extensions", non_empty(&view.extensions)),
+        ("extensions", non_empty(&Some(view.all_extensions()))),
     ] {
         if let Some(all) = all {
             document[name] = all;

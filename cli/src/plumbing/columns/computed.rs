@@ -18,7 +18,7 @@ pub(super) fn cell(kind: Kind, heading: &str, row: &Row<'_>) -> Option<Cell> {
     let word_if = |is_set: bool, word: &str| Cell::from(if is_set { word } else { "" });
     Some(match (kind, heading) {
         (_, "DEFAULT") => word_if(sku::is_default(row.view), "yes"),
-        (_, "PROTECTED") => word_if(row.view.extensions.as_ref().is_some_and(is_protected), "yes"),
+        (_, "PROTECTED") => word_if(is_protected(&row.view.all_extensions()), "yes"),
         (_, "CIDR") => Vec::from_iter(
             ["/cidr/ipv4", "/cidr/ipv6"]
                 .iter()
@@ -27,10 +27,12 @@ pub(super) fn cell(kind: Kind, heading: &str, row: &Row<'_>) -> Option<Cell> {
         )
         .join(",")
         .into(),
-        (Kind::Instance, "FAILOVER") => extension(row, FAILOVER).unwrap_or_default().into(),
+        (Kind::Instance, "FAILOVER") => row.view.all_extensions().remove(FAILOVER).unwrap_or_default().into(),
         (Kind::BlockStorage, "FROM") => source(row),
         (Kind::BlockStorage, "KEY") => word_if(row.status("/locked") == true, "locked"),
         (Kind::BackupSchedule, "EVERY") => with_unit(row.spec("/everyHours"), "h"),
+        (Kind::BackupSchedule, "VOLUMES") if row.spec("/allVolumes") == true => "(all)".into(),
+        (Kind::BackupSchedule, "VOLUMES") => names(row.spec("/blockStorageRefs")).into(),
         (Kind::BackupSchedule, "INSTANCES") if row.spec("/allInstances") == true => "(all)".into(),
         (Kind::BackupSchedule, "INSTANCES") => names(row.spec("/instanceRefs")).into(),
         (Kind::BackupSchedule, "AT") => time_of_day(row),

@@ -19,6 +19,7 @@ use crate::core::conflicts::Operation;
 use crate::core::default_skus;
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::{Faults as _, FieldError, Refusal, RefusalClass};
+use crate::core::safeguards::KEPT;
 use crate::core::spec::references::{ResolvedReference, identity};
 use crate::core::spec::{IMMUTABLE, IMMUTABLE_WHILE_ON, Link, LinkStrength, Mutability, Spec};
 use crate::core::state::{SHARED_TENANT, canonical_tenant};
@@ -106,6 +107,7 @@ impl Tx {
                 || *key == rempart_api::upload::UPLOAD && has_upload
                 || *key == provider_network::EXTENSION && self.state.can_be_bridged(urn.kind())
                 || *key == DELETION_PROTECTION && self.can_be_protected(urn.kind())
+                || *key == KEPT && self.state.core.version >= ClusterVersion::WITH_KEPT_SAFEGUARDS
         };
         for key in put.extensions.keys().filter(|key| !operators && is_known(key)) {
             let is_switch = [DELETION_PROTECTION, WATCHDOG].contains(&key.as_str());
@@ -351,6 +353,7 @@ fn check_our_extensions(
         let is_unchanged = old.is_some_and(|old| old.extensions.get(name) == Some(text));
         if !name.to_ascii_lowercase().starts_with(RESERVED_PREFIX)
             || known.contains(&name.as_str())
+            || name == KEPT
             || is_unchanged
         {
             continue;

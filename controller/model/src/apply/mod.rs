@@ -224,6 +224,7 @@ impl Tx {
             Command::ObjectStorage(command) => self.record_gateway_work(command),
             Command::Audit(command) => self.record_audit(command),
             Command::Recovery(command) => self.record_recovery(command),
+            Command::Schedule(command) => self.record_refused_backups(command),
             Command::Place(place) => self.place(place),
             Command::HostSeen(seen) => self.host_seen(seen),
             Command::HostUnreachable(host) => self.host_unreachable(host),

@@ -100,7 +100,7 @@ impl Tx {
         let old_spec = (!created).then(|| object.spec.clone());
         object.labels = put.labels.clone().into();
         object.annotations = put.annotations.clone().into();
-        object.extensions = put.extensions.clone().into();
+        object.extensions = put.extensions_after(&self.state, &object.extensions).into();
         object.spec = put.spec.clone();
         adopt_identity(&mut object, put, created);
         adopt_tpm(&mut object, put, created);

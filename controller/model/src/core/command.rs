@@ -34,6 +34,7 @@ use super::spec::Spec;
 use super::transition::Step;
 pub use addresses::HostAddressesCommand;
 pub use audit::{AuditCommand, AuditState, RefusedCall};
+pub use backups::ScheduleCommand;
 pub use batch::{BatchCommand, BatchOrigin, BatchStep, ExpectedVersion};
 pub use billing::BillingCommand;
 pub use failover::{FailoverCommand, FailoverStep};
@@ -140,6 +141,8 @@ pub enum Command {
     Audit(Box<AuditCommand>),
     /// Request or record a backup of the control plane in the backup targets, or hand out the recovery kit.
     Recovery(Box<RecoveryCommand>),
+    /// Record which due backups of a schedule were refused.
+    Schedule(Box<ScheduleCommand>),
 }
 
 /// See [`Command::Found`].

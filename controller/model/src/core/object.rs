@@ -35,7 +35,9 @@ use super::command::OrphanAction;
 use super::command::network::{CheckResult, HealthResults, HostUplink};
 use super::spec::Spec;
 use super::transition::Overdue;
-pub use backup::{BackupDetail, BackupDisk, BackupGeneration, RestoredFrom, ScheduleDetail, TargetDetail};
+pub use backup::{
+    BackupDetail, BackupDisk, BackupGeneration, RefusedBackups, RestoredFrom, ScheduleDetail, TargetDetail,
+};
 pub use channel::{AlertKey, ChannelDetail, EventType};
 pub use cpu::{CpuFeatures, CpuModel};
 pub use fence::{BlocklistEntry, Fence, FenceObstacle};
@@ -294,7 +296,7 @@ pub enum Detail {
     /// Detail of a migration.
     Migration(Box<MigrationDetail>),
     /// Detail of a backup schedule whose retention has been shortened.
-    BackupSchedule(ScheduleDetail),
+    BackupSchedule(Box<ScheduleDetail>),
     /// Detail of a language model.
     Model(Box<ModelDetail>),
     /// Detail of a user account.

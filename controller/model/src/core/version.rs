@@ -23,7 +23,7 @@
 //! | 4 | `Command::Batch`, owners and deletion protection; `Command::Migration`, and drains; `Command::Failover`, fences and BMCs; volume backup format 2, and calendar schedules; encrypted uploads; the identity of imported guests; `Command::HostAddresses`; default SKUs; the other constants below that are 4 |
 //! | 5 | `Command::Model`, the model catalogue and model endpoints; `Command::User`; `Command::Download`; `Command::Network`; load balancers, certificates and NAT gateways; GPUs; the other constants below that are 5 |
 //! | 6 | `Command::Session`, `Command::Member`, `Command::Billing`, `Command::Notification`, `Command::ObjectStorage`, `Command::Audit`; the constants below that are 6 |
-//! | 7 | not released yet: `Command::Recovery`; the constants below that are 7 |
+//! | 7 | not released yet: `Command::Recovery`, `Command::Schedule`; the constants below that are 7 |
 //!
 //! Versions 1 and 2 were released in `be371ab`, 3 in `7a0139e`, 4 in `d22dd728`, 5 in `cbd8cd2c`, and 6 in `de0ae4b2`. Their entries
 //! and meanings are frozen.
@@ -253,6 +253,10 @@ impl ClusterVersion {
     pub(crate) const WITH_STABLE_ROUTERS: ClusterVersion = ClusterVersion(7);
     /// The first version that backs the control plane up to the backup targets, and hands out a recovery kit.
     pub const WITH_RECOVERY: ClusterVersion = ClusterVersion(7);
+    /// The first version in which a PUT keeps the extensions that are safeguards.
+    pub(crate) const WITH_KEPT_SAFEGUARDS: ClusterVersion = ClusterVersion(7);
+    /// The first version in which a schedule can cover instances and unattached volumes, and records its refused backups.
+    pub(crate) const WITH_WORKSPACE_SCHEDULES: ClusterVersion = ClusterVersion(7);
 
     /// Returns the next version.
     #[must_use]
@@ -340,6 +344,7 @@ impl Command {
             Self::ObjectStorage(_) => ClusterVersion::WITH_OBJECT_STORAGE,
             Self::Audit(_) => ClusterVersion::WITH_AUDIT_TREE,
             Self::Recovery(_) => ClusterVersion::WITH_RECOVERY,
+            Self::Schedule(_) => ClusterVersion::WITH_WORKSPACE_SCHEDULES,
             Self::Model(model) if model.has_header_analysis() => ClusterVersion::WITH_ENDPOINT_ROLLOUTS,
             Self::Model(_) => ClusterVersion(Kind::Model.since()),
             Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
@@ -436,6 +441,9 @@ impl Spec {
             Spec::WorkspaceQuota(workspace) => of_quota(&workspace.quota),
             Spec::Host(host) if host.bmc_url.is_some() => ClusterVersion::WITH_FAILOVER,
             Spec::Host(host) if host.cpu_model.is_some() => ClusterVersion::WITH_GUEST_HARDWARE,
+            Spec::BackupSchedule(schedule) if schedule.all_volumes => {
+                ClusterVersion::WITH_WORKSPACE_SCHEDULES
+            }
             Spec::BackupSchedule(schedule) if schedule.uses_calendar() => {
                 ClusterVersion::WITH_CALENDAR_SCHEDULES
             }

@@ -20,7 +20,10 @@ use crate::core::object::{BackupDetail, Detail, Object};
 use crate::core::state::State;
 pub(crate) use lineage::choose_base;
 pub(crate) use schedule::{Outlook, overdue_volumes};
-pub use schedule::{ScheduledAction, check_time_zone, scheduled, volumes_without_backup};
+pub use schedule::{
+    ScheduledAction, check_time_zone, schedule_reports, scheduled, select_default_sources,
+    volumes_without_backup,
+};
 
 /// Failure reason for a backup that cannot be stored in format 1 because its volume has grown.
 pub const VOLUME_GROWN: &str = "VolumeGrown";

@@ -76,6 +76,7 @@ labels!(command_label, COMMANDS, Command {
     Billing => "billing",
     Audit => "audit",
     Recovery => "recovery",
+    Schedule => "schedule",
     Notification => "notification",
     ObjectStorage => "object-storage",
     Member => "member",
@@ -436,6 +437,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::object_storage::commands())
         .chain(crate::audit::commands())
         .chain(crate::recovery::commands())
+        .chain(crate::schedules::commands())
         .map(envelope)
         .collect()
 }
@@ -906,7 +908,7 @@ pub(crate) fn specs() -> Vec<Spec> {
         }),
         Spec::parse(Kind::SshKey, &json!({"publicKey": "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"})).unwrap(),
         Spec::parse(Kind::BackupSchedule, &json!({
-            "at": "02:30", "timeZone": "Europe/Paris", "keepDaily": 7, "keepWeekly": 4, "keepMonthly": 6, "allInstances": true,
+            "keep": 1, "at": "02:30", "timeZone": "Europe/Paris", "keepDaily": 7, "keepWeekly": 4, "keepMonthly": 6, "allInstances": true,
         })).unwrap(),
         Spec::from(BackupBucketSpec {
             place: "s3://mine/a".into(),

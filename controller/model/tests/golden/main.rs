@@ -26,6 +26,7 @@ mod provider_networks;
 mod proxies;
 mod recovery;
 mod rows;
+mod schedules;
 mod sessions;
 mod tpms;
 mod uploads;

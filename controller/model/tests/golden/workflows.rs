@@ -79,7 +79,10 @@ pub(crate) fn rows_with_uids(objects: &[Object]) -> [Object; 3] {
     if let Detail::Backup(backup) = &mut backup.detail {
         (backup.schedule_uid, backup.instance_uid) = (Some(uuid(6)), Some(uuid(2)));
     }
-    schedule.detail = Detail::BackupSchedule(ScheduleDetail { shortened_at: schedule.created_at });
+    schedule.detail = Detail::BackupSchedule(Box::new(ScheduleDetail {
+        shortened_at: Some(schedule.created_at),
+        refused: None,
+    }));
     [part, backup, schedule]
 }
 

@@ -309,6 +309,7 @@ impl Log {
                 | Command::Notification(_)
                 | Command::ObjectStorage(_)
                 | Command::Recovery(_)
+                | Command::Schedule(_)
                 | Command::Audit(_),
             ) => note("fill"),
             (Ok(_), Command::Revert(_)) => note("revert"),

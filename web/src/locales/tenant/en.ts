@@ -191,7 +191,8 @@ export const tenant = {
   startAfterRestore: "Start the instance",
   sameAsBackup: "Same as in the backup",
   coverage: {
-    allVolumes: "All volumes",
+    everything: "All instances and unattached volumes",
+    allVolumes: "All volumes, separately",
     allInstances: "All instances",
     "block-storages": "Selected volumes",
     instances: "Selected instances",

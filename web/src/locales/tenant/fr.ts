@@ -207,7 +207,8 @@ export const tenant: typeof en = {
   startAfterRestore: "Démarrer l’instance",
   sameAsBackup: "Identique à la sauvegarde",
   coverage: {
-    allVolumes: "Tous les volumes",
+    everything: "Toutes les instances et les volumes non attachés",
+    allVolumes: "Tous les volumes, séparément",
     allInstances: "Toutes les instances",
     "block-storages": "Volumes sélectionnés",
     instances: "Instances sélectionnées",

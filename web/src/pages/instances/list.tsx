@@ -2,6 +2,7 @@
 
 import { deletePermission } from "../../api/dry-run";
 import { metadataOf, nameOf, resolve, type Scope } from "../../api/path";
+import { safeguardOf } from "../../api/protection";
 import type { Instance, Nic, PublicIp, Resource } from "../../api/resource";
 import { planWorkflow, runWorkflow } from "../../api/workflow";
 import { Bulk, type PreparedAction } from "../../components/bulk";
@@ -40,8 +41,8 @@ function Addresses({ view, known, scope }: { view: Instance; known: Known; scope
 }
 
 /** Returns the failover priority that is set on an instance. The default depends on its storage, and is left to the server. */
-function failoverPriorityOf({ extensions }: Instance): string {
-  const priority = extensions?.["rempart.compute/failover"] ?? "default";
+function failoverPriorityOf(view: Instance): string {
+  const priority = safeguardOf(view, "rempart.compute/failover") ?? "default";
   return t.failoverPriorities[priority as keyof typeof t.failoverPriorities] ?? priority;
 }
 

@@ -60,6 +60,7 @@ impl Tx {
             | Command::Notification(_)
             | Command::ObjectStorage(_)
             | Command::Recovery(_)
+            | Command::Schedule(_)
             | Command::Place(_)
             | Command::Capture(_)
             | Command::WindDown(_)

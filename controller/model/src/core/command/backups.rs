@@ -1,4 +1,4 @@
-//! The payloads of hosts' reports on backups of format 2 and on backup targets, as they are in the log.
+//! The payloads of reports on backups of format 2, on backup targets and on schedules, as they are in the log.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use rempart_api::{Timestamp, Urn};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::core::object::{BackupDetail, BackupGeneration, Failure};
+use crate::core::object::{BackupDetail, BackupGeneration, Failure, RefusedBackups};
 
 /// A generation that is completely in the target.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,4 +84,14 @@ pub struct BackupRecord {
     pub spec: BackupSpec,
     /// The backup's detail at the time when it was being stored.
     pub detail: BackupDetail,
+}
+
+/// See [`super::Command::Schedule`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ScheduleCommand {
+    /// The uid of the schedule.
+    pub schedule: Uuid,
+    /// Its refused backups; `None` once there are none.
+    pub refused: Option<RefusedBackups>,
 }

@@ -87,11 +87,33 @@ impl BackupGeneration {
 }
 
 /// Internal state of a backup schedule.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde_with::skip_serializing_none]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ScheduleDetail {
     /// Time of the last PUT that may have released backups. The grace period of all earlier backups counts from here.
-    pub shortened_at: Timestamp,
+    pub shortened_at: Option<Timestamp>,
+    /// The due backups that could not be created at the last attempt. Recorded from cluster version 7 on.
+    pub refused: Option<RefusedBackups>,
+}
+
+/// The due backups of a schedule that could not be created.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RefusedBackups {
+    /// The names of the first few instances and volumes.
+    pub sources: Vec<String>,
+    /// The refusal of the first one.
+    pub reason: String,
+    /// The time at which the tenant is notified.
+    pub alert_at: Timestamp,
+}
+
+impl super::Detail {
+    /// Returns the state of a backup schedule, if it has any.
+    pub(crate) fn schedule(&self) -> Option<&ScheduleDetail> {
+        if let super::Detail::BackupSchedule(schedule) = self { Some(schedule) } else { None }
+    }
 }
 
 /// The health of a backup target or bucket since it was last saved.

@@ -67,6 +67,7 @@ event_types! {
     CertificateExpiring = "certificate.expiring" in Some(Topic::Certificates),
     CertificateExpired = "certificate.expired" in Some(Topic::Certificates),
     CredentialsChanged = "credentials.changed" in Some(Topic::Credentials),
+    BackupRefused = "backup.refused" in Some(Topic::Backups),
 }
 
 impl EventType {

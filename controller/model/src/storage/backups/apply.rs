@@ -24,8 +24,7 @@ use crate::core::command::{BackupCommand, BackupEvent, TakenSnapshot};
 use crate::core::conflicts::Operation;
 use crate::core::message::Message;
 use crate::core::object::{
-    BackupDetail, BackupDisk, Detail, Failure, Object, RestoredFrom, ScheduleDetail, SnapshotState,
-    SnapshotVolume,
+    BackupDetail, BackupDisk, Detail, Failure, Object, RestoredFrom, SnapshotState, SnapshotVolume,
 };
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::Spec;
@@ -393,13 +392,15 @@ impl Tx {
             new.keep < old.keep || periods(new).into_iter().zip(periods(old)).any(|(new, old)| new < old);
         let shifts_periods = new.time_zone != old.time_zone && periods(old) != [0; 3];
         // A source that was not selected when the retention was shortened still has all its backups.
-        let may_resume_a_series = matches!(detail, Detail::BackupSchedule(_))
-            && (new.all_instances, &new.instance_refs, &new.block_storage_refs)
-                != (old.all_instances, &old.instance_refs, &old.block_storage_refs);
+        let mut schedule = detail.schedule().cloned().unwrap_or_default();
+        let may_resume_a_series = schedule.shortened_at.is_some()
+            && (new.all_instances, new.all_volumes, &new.instance_refs, &new.block_storage_refs)
+                != (old.all_instances, old.all_volumes, &old.instance_refs, &old.block_storage_refs);
         if self.state.core.version >= ClusterVersion::WITH_RETENTION_GRACE
             && (is_shorter || shifts_periods || may_resume_a_series)
         {
-            *detail = Detail::BackupSchedule(ScheduleDetail { shortened_at: self.now });
+            schedule.shortened_at = Some(self.now);
+            *detail = Detail::BackupSchedule(Box::new(schedule));
         }
     }
 }

@@ -116,9 +116,17 @@ pub(crate) fn explain_target(object: &Object) -> Option<Explanation> {
     Some(Explanation::shared(reason, message))
 }
 
-/// Explains a schedule whose volumes lack a recent backup, or that lists a source that does not exist. The backups show why they are
-/// late, unless none could be created.
+/// Explains a schedule whose backups are refused, whose volumes lack a recent backup, or that lists a source that does not exist.
 pub(crate) fn explain_schedule(state: &State, object: &Object, spec: &ScheduleSpec) -> Option<Explanation> {
+    if let Some(refused) = object.detail.schedule().and_then(|detail| detail.refused.as_ref()) {
+        let sources = list_names(refused.sources.iter().cloned());
+        let message = message!(
+            "schedule.backup-refused",
+            "The due backup of {sources} was refused: {}. The schedule tries again every minute.",
+            refused.reason
+        );
+        return Some(Explanation::shared("BackupRefused", message));
+    }
     let behind = overdue_volumes(state, object, spec);
     let Some(first) = behind.first() else {
         return explain_grace_period(state, object).or_else(|| explain_missing_source(state, object));
@@ -127,8 +135,7 @@ pub(crate) fn explain_schedule(state: &State, object: &Object, spec: &ScheduleSp
         if behind.len() > 1 { format!(" and {} more volumes", behind.len() - 1) } else { String::new() };
     let message = message!(
         "backup.schedule-overdue",
-        "No verified backup of {first}{more} within the last two intervals of {} hours. Check the status of the backups; if \
-         none were created, the storage quota may be exhausted.",
+        "No verified backup of {first}{more} within the last two intervals of {} hours. Check the status of the backups.",
         spec.every_hours
     );
     Some(Explanation::shared("BackupsMissing", message))
@@ -136,7 +143,7 @@ pub(crate) fn explain_schedule(state: &State, object: &Object, spec: &ScheduleSp
 
 fn explain_grace_period(state: &State, schedule: &Object) -> Option<Explanation> {
     // The outlook reads all of the schedule's backups, and most schedules were never shortened.
-    let Detail::BackupSchedule(_) = schedule.detail else { return None };
+    schedule.detail.schedule()?.shortened_at?;
     let outlook = Outlook::of(state, schedule);
     let day: String = outlook.grace_end?.to_string().chars().take(10).collect();
     let names = list_names(outlook.released.iter().map(|backup| backup.name().to_owned()));

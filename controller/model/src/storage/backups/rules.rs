@@ -284,6 +284,15 @@ impl SpecRules for ScheduleSpec {
                 ),
             );
         }
+        if self.all_volumes && !self.block_storage_refs.is_empty() {
+            faults.add(
+                "/spec/blockStorageRefs",
+                message!(
+                    "schedule.all-volumes-conflict",
+                    "cannot be combined with allVolumes; omit one of them"
+                ),
+            );
+        }
         check_calendar(self, faults);
     }
 

@@ -6,6 +6,7 @@
 mod cadence;
 mod outlook;
 mod overdue;
+mod refusals;
 mod retention;
 mod sources;
 #[cfg(test)]
@@ -26,6 +27,8 @@ use cadence::Cadence;
 pub(crate) use outlook::Outlook;
 pub(crate) use overdue::overdue_volumes;
 pub use overdue::volumes_without_backup;
+pub use refusals::schedule_reports;
+pub use sources::select_default_sources;
 use sources::{SeriesIndex, instances, volumes};
 use zone::LocalZone;
 

@@ -14,6 +14,7 @@ use serde::Serialize;
 use crate::core::object::{
     Detail, InstanceSettings, InternetAccess, Object, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp,
 };
+use crate::core::safeguards::KEPT;
 use crate::core::spec::{ReferenceTarget, Spec};
 use crate::core::state::State;
 use crate::core::state::claims::effective_cidrs;
@@ -52,7 +53,9 @@ impl State {
     fn saved_extensions(&self, object: &Object) -> SavedMetadata {
         let mut extensions = (*object.extensions).clone();
         extensions.retain(|key, _| {
-            self.core.version >= ClusterVersion::WITH_SAVED_EXTENSIONS && !is_creation_only(key)
+            self.core.version >= ClusterVersion::WITH_SAVED_EXTENSIONS
+                && !is_creation_only(key)
+                && key != KEPT
         });
         SavedMetadata { protected: object.is_protected(), extensions, ..SavedMetadata::default() }
     }

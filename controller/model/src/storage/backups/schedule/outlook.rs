@@ -9,7 +9,7 @@ use super::cadence::Cadence;
 use super::sources::{SeriesIndex, instances, volumes};
 use super::zone::LocalZone;
 use super::{DAY_MS, expired_backups};
-use crate::core::object::{Detail, Object};
+use crate::core::object::Object;
 use crate::core::planner::Planner;
 use crate::core::spec::Spec;
 use crate::core::state::State;
@@ -19,9 +19,9 @@ pub(crate) const GRACE_DAYS: i64 = 7;
 
 /// Returns the end of a backup's grace period, if it predates a shortening of its schedule's retention.
 pub(super) fn grace_end(schedule: &Object, backup: &Object) -> Option<Timestamp> {
-    let Detail::BackupSchedule(detail) = &schedule.detail else { return None };
-    (backup.created_at <= detail.shortened_at)
-        .then(|| Timestamp::from_unix_ms(detail.shortened_at.unix_ms() + GRACE_DAYS * DAY_MS))
+    let shortened_at = schedule.detail.schedule()?.shortened_at?;
+    (backup.created_at <= shortened_at)
+        .then(|| Timestamp::from_unix_ms(shortened_at.unix_ms() + GRACE_DAYS * DAY_MS))
 }
 
 /// The upcoming actions of a schedule.

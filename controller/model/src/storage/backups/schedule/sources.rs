@@ -2,14 +2,35 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use rempart_api::backup::ScheduleSpec;
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
+use crate::core::command::PutCommand;
 use crate::core::object::{BackupDetail, Detail, Object};
+use crate::core::spec::Spec;
 use crate::core::state::State;
+use crate::core::version::ClusterVersion;
 use crate::storage::backups::with_detail;
+
+/// Makes a schedule without sources cover each instance as a unit, and every other volume. Runs at admission only, so that the log
+/// states the choice. A stored schedule without sources keeps its meaning.
+pub fn select_default_sources(state: &State, put: &mut PutCommand) {
+    let lacks_sources = |spec: &Spec| matches!(spec, Spec::BackupSchedule(spec) if !spec.has_sources());
+    if state.core.version < ClusterVersion::WITH_WORKSPACE_SCHEDULES
+        || !lacks_sources(&put.spec)
+        || state.get(&put.urn).is_some_and(|old| lacks_sources(&old.spec))
+    {
+        return;
+    }
+    if let Spec::BackupSchedule(spec) = &mut put.spec {
+        let spec = Arc::make_mut(spec);
+        spec.all_instances = true;
+        spec.all_volumes = true;
+    }
+}
 
 /// Returns the volumes with data that the schedule backs up on their own.
 pub(super) fn volumes<'a>(
@@ -17,8 +38,14 @@ pub(super) fn volumes<'a>(
     schedule: &Object,
     spec: &ScheduleSpec,
 ) -> impl Iterator<Item = &'a Object> {
-    let all = spec.block_storage_refs.is_empty() && spec.instance_refs.is_empty() && !spec.all_instances;
-    selected(state, schedule, Kind::BlockStorage, all).into_iter().filter(
+    let mut volumes = selected(state, schedule, Kind::BlockStorage, spec.all_volumes || !spec.has_sources());
+    if spec.all_volumes {
+        let attached =
+            instances(state, schedule, spec).flat_map(|instance| state.linked(instance, Kind::BlockStorage));
+        let covered: BTreeSet<Uuid> = attached.map(|volume| volume.uid).collect();
+        volumes.retain(|volume| !covered.contains(&volume.uid));
+    }
+    volumes.into_iter().filter(
         |volume| matches!(&volume.detail, Detail::Volume(detail) if detail.work.is_provisioned() && !detail.gone),
     )
 }

@@ -1,4 +1,5 @@
 mod calendar;
+mod defaults;
 mod outages;
 mod validation;
 
@@ -125,7 +126,8 @@ fn instance_schedule_backs_up_only_its_instances() {
 #[test]
 fn nightly_schedule_covers_all_instances_at_local_time() {
     let mut world = world();
-    let nightly = json!({ "allInstances": true, "at": "02:30", "timeZone": "Europe/Paris", "keepDaily": 2 });
+    let nightly =
+        json!({ "allInstances": true, "at": "02:30", "timeZone": "Europe/Paris", "keep": 1, "keepDaily": 2 });
     world.created(&schedule(), nightly);
     assert!(run_at(&mut world, "01-16 01:29").is_empty());
     assert_eq!(run_at(&mut world, "01-16 01:30"), ["+vm-2027-01-16-0230"]);
@@ -146,7 +148,7 @@ fn nightly_schedule_covers_all_instances_at_local_time() {
 #[test]
 fn instance_without_recent_backup_is_reported() {
     let mut world = world();
-    world.created(&schedule(), json!({ "allInstances": true, "at": "02:00" }));
+    world.created(&schedule(), json!({ "allInstances": true, "at": "02:00", "keep": 1 }));
     for (time, missing) in [("01-17 07:00", 0), ("01-17 09:00", 1)] {
         world.clock = utc(time).unix_ms();
         world.report("h1");
@@ -158,7 +160,7 @@ fn instance_without_recent_backup_is_reported() {
 #[test]
 fn rebuilt_instance_keeps_its_series() {
     let mut world = world();
-    world.created(&schedule(), json!({ "instanceRefs": ["instances/vm"], "at": "02:00" }));
+    world.created(&schedule(), json!({ "instanceRefs": ["instances/vm"], "at": "02:00", "keep": 1 }));
     assert_eq!(run_at(&mut world, "01-16 02:00"), ["+vm-2027-01-16-0200"]);
     world.stop(&instance("vm")).unwrap();
     world.report("h1");
@@ -177,7 +179,7 @@ fn simultaneous_backups_get_distinct_names() {
     world.created(&manual, json!({ "instanceRef": "instances/vm" }));
     complete(&mut world, &manual);
     for name in ["nightly", "offsite"] {
-        let spec = json!({ "allInstances": true, "at": "02:00" });
+        let spec = json!({ "allInstances": true, "at": "02:00", "keep": 1 });
         world.created(&in_workspace(Kind::BackupSchedule, name), spec);
     }
     assert_eq!(run_at(&mut world, "01-16 02:00"), ["+vm-2027-01-16-0200", "+vm-2027-01-16-0200-3"]);
@@ -188,7 +190,7 @@ fn simultaneous_backups_get_distinct_names() {
 fn schedule_names_a_source_that_does_not_exist() {
     let mut world = world();
     world.created(&volume("data"), volume_spec(1));
-    world.created(&schedule(), json!({ "blockStorageRefs": ["data"] }));
+    world.created(&schedule(), json!({ "blockStorageRefs": ["data"], "keep": 1 }));
     let status = |world: &World| world.status(&schedule()).to_string();
     assert!(!status(&world).contains("SourceMissing"));
     world.deleted(&volume("data"));
@@ -204,7 +206,7 @@ fn new_schedule_leaves_the_backups_of_its_namesake_alone() {
         ["a", "b"].into_iter().for_each(|name| back_up(&mut world, name));
         world.deleted(&schedule());
         world.upgrade(second);
-        world.created(&schedule(), json!({}));
+        world.created(&schedule(), json!({ "keep": 1 }));
         ["c", "d"].into_iter().for_each(|name| back_up(&mut world, name));
         assert_eq!(due_actions(&world, 1000).1, ["c"], "{first} {second}");
     }
@@ -212,7 +214,7 @@ fn new_schedule_leaves_the_backups_of_its_namesake_alone() {
 
 #[test]
 fn shorter_retention_releases_backups_only_after_a_grace_period() {
-    for longer in [json!({ "keep": 9 }), json!({ "keepDaily": 9 })] {
+    for longer in [json!({ "keep": 9 }), json!({ "keep": 1, "keepDaily": 9 })] {
         let mut world = world();
         world.upgrade(5);
         world.created(&schedule(), longer.clone());
@@ -220,14 +222,14 @@ fn shorter_retention_releases_backups_only_after_a_grace_period() {
             world.clock += DAY_MS;
             back_up(&mut world, name);
         }
-        let put = crate::BatchStep::Put(Box::new(world.put_command(&schedule(), json!({}))));
+        let put = crate::BatchStep::Put(Box::new(world.put_command(&schedule(), json!({ "keep": 1 }))));
         let planned = world.with_context(|state, context| {
             let mut planner = crate::workflow::Planner::new(state, crate::BatchOrigin::Client, context);
             planner.push(put).and_then(|()| planner.finish()).unwrap()
         });
         assert_eq!(listed(&planned)[1..], ["Delete backup/a", "Delete backup/b"]);
 
-        world.updated(&schedule(), json!({ "everyHours": 168 }));
+        world.updated(&schedule(), json!({ "everyHours": 168, "keep": 1 }));
         assert!(world.explanation(&schedule()).unwrap().tenant.ends_with("on 2027-01-25 (UTC): a, b."));
         assert_eq!(world.status(&schedule())["releasedBackups"], json!(["a", "b"]));
         ["d", "e"].into_iter().for_each(|name| back_up(&mut world, name));

@@ -96,7 +96,9 @@ fn retention_keeps_the_union_of_its_rules() {
         (json!({ "keepMonthly": 2 }), &["03-10 02:00", "02-28 02:00 ?", "02-27 02:00", "01-31 02:00 ?-"]),
     ];
     for (policy, history) in cases {
-        let spec = spec(policy);
+        let keep = serde_json::from_value(policy["keep"].clone()).unwrap_or(1);
+        let mut spec = spec(policy);
+        spec.keep = keep;
         let backups = history.iter().map(|backup| (utc(&backup[..11]), !backup.contains('?')));
         let expected: Vec<_> =
             (0..history.len()).filter(|position| history[*position].ends_with('-')).collect();

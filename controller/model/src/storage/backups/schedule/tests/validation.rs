@@ -10,7 +10,7 @@ fn released_spec_keeps_its_stored_form() {
     let spec = ScheduleSpec::from(serde_json::from_str::<BackupScheduleSpec>(stored).unwrap());
     assert_eq!(serde_json::to_string(&spec).unwrap(), stored);
     assert!(!spec.uses_calendar());
-    assert_eq!(json!(super::spec(json!({}))), json!({ "everyHours": 24, "keep": 1 }));
+    assert_eq!(json!(super::spec(json!({}))), json!({ "everyHours": 24, "keep": 14 }));
 }
 
 #[test]
