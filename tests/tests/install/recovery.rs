@@ -57,7 +57,9 @@ async fn purge_keeps_the_cluster_and_the_kit_recovers_it_on_another_server() {
 
     old.run("systemctl stop rempart-controller rempart-agent", "");
     new.run("rempart-controller recover --kit kit.toml", "");
-    new.run("rempart cluster resume --without server-1 --yes && rempart get image blank", "");
+    // The new server's own agent has to report first.
+    wait_for(new, "rempart cluster resume --without server-1 --yes");
+    new.run("rempart get image blank", "");
     let settings = new.run("cat /etc/rempart/controller.toml", "");
     assert!(
         settings.contains("invitations-per-tenant = \"77\"") && settings.contains("https://cloud.invalid")
