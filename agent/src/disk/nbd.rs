@@ -75,3 +75,28 @@ impl RestoreTarget for NbdWriter {
         Ok(())
     }
 }
+
+#[test]
+fn export_of_a_killed_agent_releases_its_disk() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (disk, socket) = (dir.path().join("disk"), dir.path().join("nbd"));
+    std::fs::write(&disk, [0; 4096]).expect("written");
+    let command = || {
+        let mut command = Command::new(rempart_nbd::PROGRAM);
+        command.args(["--format", "raw"]).arg(&disk);
+        command
+    };
+    // With --fork, the command returns once the export waits for its client.
+    let pid_file = dir.path().join("pid");
+    let orphan =
+        command().arg("--fork").arg("--pid-file").arg(&pid_file).arg("--socket").arg(&socket).status();
+    assert!(orphan.expect("it runs").success());
+    drop(NbdExport::start(&mut command(), &socket, MetaContext::Allocation));
+    // qemu-nbd locks this file until it exits, and then removes it.
+    let Ok(file) = std::fs::OpenOptions::new().write(true).open(&pid_file) else { return };
+    let (sender, released) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        sender.send(rustix::fs::fcntl_lock(&file, rustix::fs::FlockOperation::LockExclusive))
+    });
+    released.recv_timeout(std::time::Duration::from_secs(30)).expect("it exits").expect("it is unlocked");
+}

@@ -70,6 +70,11 @@ impl Drop for NbdExport {
 impl NbdExport {
     /// Runs a `command` of [`PROGRAM`] that names the disk, and connects to it. Only one export at a time may use `socket`.
     pub fn start(command: &mut Command, socket: &Path, context: MetaContext<'_>) -> io::Result<Self> {
+        // If an earlier caller was killed before it connected, its qemu-nbd still locks the disk. It exits after one handshake.
+        if let Ok(mut orphan) = UnixStream::connect(socket) {
+            orphan.set_read_timeout(Some(OPEN_TIMEOUT))?;
+            let _ = handshake(&mut orphan, MetaContext::Allocation);
+        }
         match std::fs::remove_file(socket) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
