@@ -148,7 +148,12 @@ pub async fn send(
     }
     let file = tokio::fs::File::open(path).await.map_err(unreadable)?;
     let size = disk.virtual_bytes.to_string();
-    let query = [("format", disk.format), ("sha256", text("source_sha256")), ("virtualSizeBytes", &size)];
+    let query = [
+        ("format", disk.format),
+        ("sha256", text("source_sha256")),
+        ("virtualSizeBytes", &size),
+        ("encrypt", "false"),
+    ];
     let sent = client.upload(volume, "content", &query, (file, disk.bytes), |_| {}).await;
     let Err(failure) = sent else { return Ok(()) };
     let is_refused = !failure.is_transient();

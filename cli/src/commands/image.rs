@@ -253,7 +253,7 @@ async fn create_image(
         session.create_or_find(&workspace, &json!({ "spec": {} })).await?;
     }
     let is_new = ensure_volume(session, upload, disk, volume).await?;
-    if let Err(failure) = upload_disk(session, disk, digest, volume, false).await {
+    if let Err(failure) = upload_disk(session, disk, digest, volume, Some(false)).await {
         // A retry would be refused too, and the volume counts towards the quota.
         let left = format!("{} was left behind: rempart delete volume {}", full_name(volume), volume.name());
         return Err(match failure.exit {
@@ -333,13 +333,13 @@ async fn ensure_volume(
     Ok(session.create_or_find(volume, &json!({ "annotations": annotations, "spec": spec })).await?.is_none())
 }
 
-/// Uploads a disk into a new volume. With `encrypt`, the server refuses an upload that it would store unencrypted.
+/// Uploads a disk into a new volume. `encrypt` requires or forbids its encryption at rest; by default, the volume decides.
 pub(crate) async fn upload_disk(
     session: &Session<'_>,
     disk: &DiskFile,
     digest: &str,
     volume: &Urn,
-    encrypt: bool,
+    encrypt: Option<bool>,
 ) -> Result<()> {
     let start = Instant::now();
     let bar = session.screen.bytes("sending", disk.size_bytes);
@@ -355,7 +355,7 @@ pub(crate) async fn upload_disk(
     let virtual_size = disk.virtual_size_bytes.to_string();
     let mut query =
         vec![("format", disk.format.name()), ("sha256", digest), ("virtualSizeBytes", virtual_size.as_str())];
-    query.extend(encrypt.then_some(("encrypt", "true")));
+    query.extend(encrypt.map(|encrypt| ("encrypt", if encrypt { "true" } else { "false" })));
     let done = session.client.upload(volume, "content", &query, (reader, total), sent).await;
     session.screen.clear();
     done.map_err(|error| {

@@ -22,12 +22,6 @@ pub struct UploadTarget {
     pub encrypt_for: Option<Uuid>,
 }
 
-/// Returns whether clients stage images in volumes of this name. Images are not encrypted, whatever the SKU of that volume.
-fn is_image_staging(name: &str) -> bool {
-    name.ends_with("-upload")
-        || name.strip_prefix("upload-").is_some_and(|rest| rest.bytes().all(|byte| byte.is_ascii_digit()))
-}
-
 impl Service {
     /// Checks that `caller` may upload data with this digest and format to a volume, on a State that includes all acknowledged
     /// writes.
@@ -73,7 +67,7 @@ impl Service {
                 );
                 return Err(Refusal::new(RefusalClass::Conflict, detail).into());
             }
-            let encrypts = can_encrypt && encrypt.unwrap_or(!is_image_staging(urn.name()));
+            let encrypts = can_encrypt && encrypt != Some(false);
             return Ok(UploadTarget {
                 size_bytes,
                 content: None,

@@ -69,7 +69,9 @@ pub(super) async fn create(
     if is_unfinished(&view) {
         let encrypt =
             is_current_server && view.status.as_ref().is_some_and(|status| status["encrypted"] == true);
-        let sent = image::upload_disk(session, &content.file, &content.sha256, volume, encrypt).await;
+        let sent =
+            image::upload_disk(session, &content.file, &content.sha256, volume, encrypt.then_some(true))
+                .await;
         sent.map_err(|failure| {
             failure.next(format!("{} is still empty; repeat the command to fill it", full_name(volume)))
         })?;

@@ -68,7 +68,7 @@ async function planUpload(tenant: string, file: File | undefined): Promise<Uploa
   return {
     workspace: existing ? [] : [{ ref: `${workspaces}/${workspace}`, body: { spec: {} } }],
     volume: { ref, body: { spec: { sizeGB, skuRef: { resource: `skus/${sku?.metadata.name}` } } } },
-    content: `${apiPath(ref)}/content?format=${format}&sha256=`,
+    content: `${apiPath(ref)}/content?format=${format}&encrypt=false&sha256=`,
   };
 }
 
