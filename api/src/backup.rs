@@ -27,7 +27,8 @@ pub struct BackupTargetSpec {
     pub region: Option<String>,
     /// Access key ID. A bucket requires both the ID and the secret: hosts use no other source of credentials.
     pub access_key_id: Option<String>,
-    /// Secret access key; stored encrypted.
+    /// Secret access key; stored encrypted and never returned. An update that omits it keeps the current one.
+    #[secret(WriteOnly)]
     pub secret_access_key: Option<Box<str>>,
     /// Allows the directory to be on the same disk as the volumes. For testing only: the backups are lost if that disk fails.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
@@ -52,6 +53,7 @@ pub struct BackupBucketSpec {
     /// Access key ID.
     pub access_key_id: String,
     /// Secret access key; stored encrypted and never returned. An update that omits it keeps the current one.
+    #[secret(WriteOnly)]
     pub secret_access_key: Option<Box<str>>,
 }
 

@@ -23,6 +23,7 @@ pub struct CertificateSpec {
     pub certificate: Option<String>,
     /// The uploaded certificate's private key in PEM format; stored encrypted and never returned. An update that omits it keeps the current one.
     #[schemars(with = "Option<String>")]
+    #[secret(WriteOnly)]
     pub private_key: Option<PrivateKey>,
 }
 

@@ -62,6 +62,7 @@ pub struct InstanceSpec {
     pub ssh_keys: Option<ThinVec<String>>,
     /// cloud-init user data for the guest's first boot, as plain text, at most 65536 characters.
     #[schemars(length(max = 65536))]
+    #[secret(WritersOnly)]
     pub user_data: Option<Box<str>>,
     /// Instances with the same group in a workspace are placed on different hosts; at most 64 characters.
     #[serde(skip_serializing_if = "Option::is_none", default, deserialize_with = "empty_as_absent")]

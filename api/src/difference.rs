@@ -3,13 +3,10 @@
 use serde_json::{Value, json};
 
 use crate::ResourceView;
+use crate::fields::is_secret;
 
 /// Maximum length of a value that is shown in full.
 const MAX_SHOWN_LEN: usize = 40;
-
-/// Fields whose values are secret and never shown.
-const SECRET_FIELDS: [&str; 6] =
-    ["userData", "secretAccessKey", "bmcPassword", "privateKey", "hubToken", "signingSecret"];
 
 /// Describes the changes that writing `body` would make to a resource.
 pub fn changes(there: &ResourceView, body: &Value) -> Vec<String> {
@@ -29,11 +26,7 @@ pub fn changes(there: &ResourceView, body: &Value) -> Vec<String> {
 /// Describes the fields of a new resource's spec, hiding the values of secrets.
 pub fn contents(spec: &Value) -> Vec<String> {
     let field = |(name, value): (&String, &Value)| {
-        if SECRET_FIELDS.contains(&name.as_str()) {
-            format!("{name} is set")
-        } else {
-            format!("{name}: {value}")
-        }
+        if is_secret(name) { format!("{name} is set") } else { format!("{name}: {value}") }
     };
     spec.as_object().into_iter().flatten().map(field).collect()
 }
@@ -54,7 +47,7 @@ fn compare(at: &str, now: &Value, wanted: &Value, changes: &mut Vec<String>) {
         }
         return;
     }
-    if at.rsplit('.').next().is_some_and(|field| SECRET_FIELDS.contains(&field)) {
+    if at.rsplit('.').next().is_some_and(is_secret) {
         changes.push(format!("{at} differs"));
         return;
     }

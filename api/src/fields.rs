@@ -1,7 +1,7 @@
 //! The schemas of specs and statuses, the rules that they declare, and the detection of unknown fields.
 //!
 //! The API ignores unknown fields, so that newer clients work with older servers. A misspelt field would be dropped silently by the
-//! same rule, so the API warns about it and `rempart apply` fails.
+//! same rule, so the API warns about it and `rempart apply` fails. Inside a firewall rule, the API refuses it.
 
 mod rules;
 
@@ -17,7 +17,7 @@ use crate::Kind;
 pub(crate) use rules::References;
 // These serve the model, and are not part of the released interface.
 #[doc(hidden)]
-pub use rules::{FieldRules, Link, LinkStrength, Mutability};
+pub use rules::{FieldRules, Link, LinkStrength, Mutability, Secrecy};
 
 /// Schema extension of a spec field: `true` if an update cannot change it.
 pub const IMMUTABLE: &str = "x-immutable";
@@ -30,6 +30,32 @@ pub const REFERENCE: &str = "x-reference";
 
 /// Schema extension next to [`REFERENCE`]: `true` if the target can have only one user.
 pub const EXCLUSIVE: &str = "x-exclusive";
+
+/// Schema extension of a secret spec field: its [`Secrecy`].
+pub const SECRET: &str = "x-secret";
+
+/// Member of a status: the secret fields that are set, but are shown only to those who may change the resource.
+pub const WITHHELD_FIELDS: &str = "withheldFields";
+
+/// Returns the secret fields of a kind's spec.
+pub fn secrets(kind: Kind) -> impl Iterator<Item = (&'static str, Secrecy)> {
+    let fields =
+        inlined_schema(kind).and_then(|schema| schema["properties"].as_object()).into_iter().flatten();
+    fields.filter_map(|(name, field)| Some((name.as_str(), Secrecy::deserialize(&field[SECRET]).ok()?)))
+}
+
+/// Returns whether a field of this name is secret in any kind. Workflows name their options after the fields.
+pub fn is_secret(name: &str) -> bool {
+    Kind::stored().flat_map(secrets).any(|(secret, _)| secret == name)
+}
+
+impl crate::ResourceView {
+    /// Returns whether the resource has a value for a spec field that the caller may not see.
+    pub fn withholds(&self, field: &str) -> bool {
+        let withheld = self.status.as_ref().and_then(|status| status[WITHHELD_FIELDS].as_array());
+        withheld.is_some_and(|fields| fields.iter().any(|name| name == field))
+    }
+}
 
 /// Returns the JSON Schema of a kind's spec.
 pub fn schema(kind: Kind, generator: &mut SchemaGenerator) -> Schema {
@@ -88,6 +114,14 @@ pub fn unknown(kind: Kind, spec: &Value) -> Vec<UnknownField> {
         collect_unknown(schema, spec, "", &mut found);
     }
     found
+}
+
+impl UnknownField {
+    /// Returns whether the field is inside a firewall rule of `kind`. Such a field is refused, because an omitted part of a rule
+    /// allows everything.
+    pub fn is_in_rule(&self, kind: Kind) -> bool {
+        kind == Kind::SecurityGroupRule || kind == Kind::SecurityGroup && self.pointer.starts_with("/rules/")
+    }
 }
 
 /// Returns the minimum and maximum of the number at `pointer` in a spec.

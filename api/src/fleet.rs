@@ -51,6 +51,7 @@ pub struct HostSpec {
     /// Password at the BMC. Never returned; a PUT that omits it keeps it, unless `bmcUrl` changes.
     #[schemars(with = "Option<String>")]
     #[schemars(extend("x-since" = 4))]
+    #[secret(WriteOnly)]
     pub bmc_password: Option<Box<str>>,
     /// SHA-256 fingerprint of the BMC's TLS certificate, in hexadecimal. No other certificate is trusted; without it,
     /// `status.bmc.trouble` shows the fingerprint that the BMC presents.

@@ -48,6 +48,7 @@ pub struct ModelSpec {
     /// Access token for a gated or private repository. It is stored encrypted until the download has succeeded, and never returned.
     /// An update that omits it keeps the current one.
     #[schemars(with = "Option<String>", extend("x-since" = 6))]
+    #[secret(WriteOnly)]
     pub hub_token: Option<HubToken>,
 }
 

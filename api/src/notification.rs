@@ -24,6 +24,7 @@ pub struct NotificationChannelSpec {
     pub url: Option<String>,
     /// The key that signs the webhook's requests: `whsec_`, then 24 to 64 random bytes in base64. Required with `url`.
     #[schemars(with = "Option<String>")]
+    #[secret(WritersOnly)]
     pub signing_secret: Option<SigningSecret>,
     /// The topics to send. Without it, all are sent, including those of later releases.
     #[schemars(length(min = 1, max = 16))]

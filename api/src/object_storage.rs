@@ -38,6 +38,7 @@ pub struct ObjectGatewaySpec {
     #[schemars(length(min = 1, max = 128))]
     pub access_key_id: String,
     /// That user's secret key; stored encrypted and never returned. An update that omits it keeps the current one.
+    #[secret(WriteOnly)]
     pub secret_access_key: Option<Box<str>>,
     /// The region that clients name, which the gateway must accept for new buckets. Every gateway accepts the default, `us-east-1`.
     #[schemars(length(min = 1, max = 63))]

@@ -29,6 +29,11 @@ pub fn is_detachable(holder: Kind, target: Kind) -> bool {
         || fields(holder).any(|(_, kind)| kind == target)
 }
 
+/// Returns whether a resource of this kind lets every connection pass if it has no security group.
+pub fn admits_all_without_group(kind: Kind) -> bool {
+    matches!(kind, Kind::LoadBalancer | Kind::NatGateway)
+}
+
 /// Returns the resource that an entry of the spec of `holder` names.
 pub fn resolve(entry: &Json, kind: Kind, holder: &Urn) -> Option<Urn> {
     let reference = Reference::deserialize(entry.get("deviceRef").unwrap_or(entry)).ok()?;
@@ -51,6 +56,11 @@ pub fn released(resource: &Resource, prior: &Object, planned: Option<&Object>) -
     fields(resource.kind).next()?;
     let holder = urn_of(resource, prior)?;
     let mut targets = attached(resource, &holder, prior);
+    // Without its group, a service admits every client. Only a plan that leaves it without one releases the group.
+    let drops_group = |planned: &Object| planned.get("security_group_ref").is_none_or(Value::is_empty);
+    if admits_all_without_group(holder.kind()) && !planned.is_some_and(drops_group) {
+        targets.retain(|target| target.kind() != Kind::SecurityGroup);
+    }
     let Some(planned) = planned else { return Some((holder, targets)) };
     let mut references =
         resource.spec.iter().filter(|one| fields(resource.kind).any(|(field, _)| field == one.member));

@@ -6,8 +6,9 @@
 //!   neither, after an import                     in the state, as imported; left unchanged
 //! ```
 
-use rempart_api::Kind;
+use rempart_api::fields::{self, Secrecy};
 use rempart_api::tpm::{NEW, TPM_STATE};
+use rempart_api::{Kind, ResourceView};
 
 use crate::diagnostics::{at, error};
 use crate::kinds::Resource;
@@ -124,6 +125,12 @@ pub fn secrets(resource: &Resource) -> impl Iterator<Item = &Attribute> {
     resource.spec.iter().filter(|one| one.sensitive && !one.write_only)
 }
 
+/// Returns whether `view` may lack a secret that its resource has.
+pub fn is_hidden(kind: Kind, secret: &Attribute, view: &ResourceView) -> bool {
+    view.withholds(&secret.member)
+        || fields::secrets(kind).any(|field| field == (&secret.member, Secrecy::WriteOnly))
+}
+
 /// Returns errors for conflicting attributes, and for features that this Terraform version lacks.
 pub fn validate(resource: &Resource, config: &Object, can_leave_no_trace: bool) -> Vec<Diagnostic> {
     let mut faults = Vec::new();
@@ -203,7 +210,12 @@ pub fn add_untraced(
         let version = version_name(&secret.name);
         let is_known =
             |prior: &Object| !is_set(prior, &secret.name) && prior.get(&version) == config.get(&version);
-        let stored = stored[&secret.member].as_str().filter(|_| prior.is_some_and(is_known));
+        let is_unchanged = prior.is_some_and(is_known);
+        // The server never returns these secret keys, and always keeps an omitted one.
+        if is_unchanged && matches!(resource.kind, Kind::BackupTarget | Kind::BackupBucket) {
+            continue;
+        }
+        let stored = stored[&secret.member].as_str().filter(|_| is_unchanged);
         spec[&secret.member] = stored.unwrap_or(text).into();
     }
 }

@@ -1,6 +1,6 @@
 //! Warnings about security group rules that may allow more than intended.
 //!
-//! Terraform drops misspelt keys of nested objects before the provider sees them, and an omitted field of a rule means "all".
+//! An omitted field of a rule means "all".
 
 use std::net::IpAddr;
 
@@ -18,8 +18,7 @@ pub fn open_to_all(prior: Option<&Object>, planned: &Object) -> Vec<Diagnostic> 
         let summary = format!(
             "rules[{index}] of security group {group:?} allows inbound traffic from any address on every port"
         );
-        let detail = "The rule has neither ports nor source_ref. Check its keys: Terraform silently drops unknown ones. If this \
-            is intended, set source_ref = [\"0.0.0.0/0\", \"::/0\"].";
+        let detail = "The rule has neither ports nor source_ref. If this is intended, set source_ref = [\"0.0.0.0/0\", \"::/0\"].";
         let mut rule = path(&["rules"]);
         rule.steps.push(Step { selector: Some(Selector::ElementKeyInt(index)) });
         Diagnostic { attribute: Some(rule), ..warning(summary, detail) }

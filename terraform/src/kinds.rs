@@ -149,6 +149,8 @@ impl Resource {
             if ["labels", "annotations"].contains(&attribute.name.as_str()) {
                 attribute.name = format!("spec_{}", attribute.name);
             }
+            let is_firewall = matches!(info.kind, Kind::SecurityGroup | Kind::SecurityGroupRule);
+            attribute.is_dynamic = is_firewall && !attribute.kind.nested().is_empty();
             // The server returns its default, so the plan must contain it too.
             if !attribute.default.is_empty() {
                 attribute.presence = Presence::Defaulted;
@@ -233,6 +235,7 @@ impl Resource {
                 _ if is_identity => Presence::Defaulted,
                 _ => Presence::Computed,
             };
+            attribute.is_dynamic = false;
             mark_computed(&mut attribute.kind);
         }
         let selector = "Label selector to use instead of a name, such as `os=debian,env!=test`.";

@@ -17,6 +17,7 @@ pub mod convert;
 pub mod data;
 pub mod diagnostics;
 pub mod dry_run;
+pub mod dynamic;
 pub mod extra_attributes;
 pub mod firewall;
 pub mod first_boot;

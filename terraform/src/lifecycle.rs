@@ -19,7 +19,7 @@ use crate::attachments::detach;
 use crate::conflict::{Conflict, RetrySchedule};
 use crate::convert::{from_api, is_chain_from, keep_spelling, to_api, value};
 use crate::diagnostics::{error, from_failure, full_name, hex, warning};
-use crate::extra_attributes::{add_untraced, secrets};
+use crate::extra_attributes::{add_untraced, is_hidden, secrets};
 use crate::kinds::Resource;
 use crate::plan::urn_of;
 use crate::protocol::Diagnostic;
@@ -105,14 +105,9 @@ impl Lifecycle<'_> {
             }
             _ => from_api(&resource.spec, &view.spec),
         };
-        if matches!(
-            resource.kind,
-            Kind::BackupBucket | Kind::ModelEndpoint | Kind::Certificate | Kind::ObjectGateway
-        ) {
-            // The server never returns the secret, so keep the known value.
-            let configured = secrets(resource)
-                .filter_map(|one| Some((one.name.clone(), known.get(&one.name)?.text()?.into())));
-            found.extend(configured);
+        // A secret that the server does not return keeps its known value.
+        for secret in secrets(resource).filter(|secret| is_hidden(resource.kind, secret, view)) {
+            found.remove(&secret.name);
         }
         let status = view.status.clone().unwrap_or_default();
         found.extend(from_api(&resource.outputs, &status));

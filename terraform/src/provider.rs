@@ -9,6 +9,7 @@ use tonic::{Request, Response, Status};
 
 use crate::diagnostics::error;
 use crate::dry_run::DryRunner;
+use crate::dynamic::Codec;
 use crate::kinds::{RESOURCES, Resource, schema};
 use crate::lifecycle::{Lifecycle, Outcome, duration};
 use crate::plan::{Plan, plan, urn_of};
@@ -227,7 +228,8 @@ impl Protocol for Provider {
     ) -> RpcResult<ResourceConfigResponse> {
         let ResourceConfigRequest { type_name, config, client_capabilities } = request.into_inner();
         let resource = Resource::by_type_name(&type_name).map_err(malformed)?;
-        let config = decode_object(config.as_ref())?.unwrap_or_default();
+        let mut codec = Codec::new(resource);
+        let config = codec.decode(config.as_ref()).map_err(malformed)?.unwrap_or_default();
         let timeouts = config.get("timeouts").cloned().and_then(Value::object).unwrap_or_default();
         let check_duration = |(name, value): (&String, &Value)| {
             let text = value.text().filter(|text| duration(text).is_none())?;
@@ -238,6 +240,7 @@ impl Protocol for Provider {
         let mut diagnostics: Vec<_> = timeouts.iter().filter_map(check_duration).collect();
         let leaves_no_trace = client_capabilities.is_some_and(|can| can.write_only_attributes_allowed);
         diagnostics.extend(extra_attributes::validate(resource, &config, leaves_no_trace));
+        diagnostics.extend(codec.faults);
         Ok(Response::new(ResourceConfigResponse { diagnostics }))
     }
 
@@ -253,10 +256,11 @@ impl Protocol for Provider {
         let UpgradeRequest { type_name, raw_state, .. } = request.into_inner();
         let resource = Resource::by_type_name(&type_name).map_err(malformed)?;
         let stored = json(&raw_state.unwrap_or_default().json).map_err(malformed)?;
+        let mut codec = Codec::new(resource);
         let state =
-            crate::convert::upgrade(&resource.attributes(), Value::from(stored).object().unwrap_or_default());
+            crate::convert::upgrade(&resource.attributes(), codec.decode_stored(stored).map_err(malformed)?);
         Ok(Response::new(UpgradeResponse {
-            upgraded_state: encode_object(Some(state)),
+            upgraded_state: codec.encode(Some(state)),
             diagnostics: Vec::new(),
         }))
     }
@@ -277,7 +281,8 @@ impl Protocol for Provider {
     async fn read_resource(&self, request: Request<ReadRequest>) -> RpcResult<ReadResponse> {
         let ReadRequest { type_name, current_state, private } = request.into_inner();
         let resource = Resource::by_type_name(&type_name).map_err(malformed)?;
-        let known = decode_object(current_state.as_ref())?.unwrap_or_default();
+        let mut codec = Codec::new(resource);
+        let known = codec.decode(current_state.as_ref()).map_err(malformed)?.unwrap_or_default();
         let is_untraced = private.starts_with(extra_attributes::WRITE_ONLY);
         self.run.journal.begin_plan();
         let (found, diagnostics) = match self.lifecycle(resource) {
@@ -285,15 +290,17 @@ impl Protocol for Provider {
             Err(faults) => (Some(known), faults),
         };
         self.note_holder(resource, found.as_ref(), found.as_ref());
-        Ok(Response::new(ReadResponse { new_state: encode_object(found), diagnostics, private }))
+        Ok(Response::new(ReadResponse { new_state: codec.encode(found), diagnostics, private }))
     }
 
     async fn plan_resource_change(&self, request: Request<PlanRequest>) -> RpcResult<PlanResponse> {
         let PlanRequest { type_name, prior_state, proposed_new_state, config, mut prior_private } =
             request.into_inner();
         let resource = Resource::by_type_name(&type_name).map_err(malformed)?;
-        let prior = decode_object(prior_state.as_ref())?;
-        let Some(mut config) = decode_object(config.as_ref())?.filter(|_| proposed_new_state.is_some())
+        let mut codec = Codec::new(resource);
+        let prior = codec.decode(prior_state.as_ref()).map_err(malformed)?;
+        let Some(mut config) =
+            codec.decode(config.as_ref()).map_err(malformed)?.filter(|_| proposed_new_state.is_some())
         else {
             // The resource is being destroyed.
             self.run.journal.begin_plan();
@@ -321,7 +328,7 @@ impl Protocol for Provider {
         }
         Ok(Response::new(match self.plan(resource, prior.as_ref(), config, is_replan).await {
             Ok((Plan { state, replacing, .. }, diagnostics)) => PlanResponse {
-                planned_state: encode_object(Some(state)),
+                planned_state: codec.encode(Some(state)),
                 requires_replace: replacing,
                 planned_private,
                 diagnostics,
@@ -336,13 +343,15 @@ impl Protocol for Provider {
         let ApplyRequest { type_name, prior_state, planned_state, mut planned_private, config } =
             request.into_inner();
         let resource = Resource::by_type_name(&type_name).map_err(malformed)?;
-        let (prior, planned) = (decode_object(prior_state.as_ref())?, decode_object(planned_state.as_ref())?);
-        let config = decode_object(config.as_ref())?.unwrap_or_default();
+        let mut codec = Codec::new(resource);
+        let planned = codec.decode(planned_state.as_ref()).map_err(malformed)?;
+        let prior = codec.decode(prior_state.as_ref()).map_err(malformed)?;
+        let config = codec.decode(config.as_ref()).map_err(malformed)?.unwrap_or_default();
         self.dry_runner.disable();
         replacement::unmark(&mut planned_private);
         let (state, diagnostics) = self.apply(resource, prior, planned, config).await;
         Ok(Response::new(ApplyResponse {
-            new_state: encode_object(state),
+            new_state: codec.encode(state),
             private: planned_private,
             diagnostics,
         }))
@@ -381,7 +390,8 @@ impl Protocol for Provider {
                     let value = part.map_or_else(|| empty_value(&one), |(_, part)| Value::Text(part.clone()));
                     (one.name, value)
                 };
-                let state = encode_object(Some(resource.attributes().into_iter().map(attribute).collect()));
+                let state = Codec::new(resource)
+                    .encode(Some(resource.attributes().into_iter().map(attribute).collect()));
                 let imported = Imported { type_name, state, private: extra_attributes::IMPORTED.to_vec() };
                 ImportResponse { imported_resources: vec![imported], diagnostics: Vec::new() }
             }

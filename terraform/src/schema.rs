@@ -7,7 +7,7 @@
 //! ```
 
 use rempart_api::Kind;
-use rempart_api::fields::{EXCLUSIVE, IMMUTABLE, ONLY_GROWS, REFERENCE};
+use rempart_api::fields::{EXCLUSIVE, IMMUTABLE, ONLY_GROWS, REFERENCE, SECRET};
 use serde::Deserialize as _;
 use serde_json::{Map, Value as Json, json};
 
@@ -75,6 +75,8 @@ pub struct Attribute {
     pub sensitive: bool,
     /// Whether the value is kept out of plans and state.
     pub write_only: bool,
+    /// Whether the provider, and not Terraform, converts the value to its type; see [`crate::dynamic`].
+    pub is_dynamic: bool,
     /// The effect of a change.
     pub mutability: Mutability,
     /// The server's default for an omitted value; null if there is none.
@@ -96,6 +98,7 @@ impl Attribute {
             description: description.to_owned(),
             sensitive: false,
             write_only: false,
+            is_dynamic: false,
             mutability: Mutability::Mutable,
             default: Value::Null,
             targets: Vec::new(),
@@ -135,6 +138,7 @@ impl Attribute {
     /// Converts the attribute to its protocol message.
     pub fn to_protocol(&self) -> protocol::Attribute {
         let nested = match &self.kind {
+            _ if self.is_dynamic => None,
             Type::Object(attributes) => Some((attributes, Nesting::Single)),
             Type::List(item) => match &**item {
                 Type::Object(attributes) => Some((attributes, Nesting::List)),
@@ -142,9 +146,10 @@ impl Attribute {
             },
             _ => None,
         };
+        let kind = if self.is_dynamic { json!("dynamic") } else { self.kind.to_json() };
         protocol::Attribute {
             name: self.name.clone(),
-            r#type: if nested.is_some() { Vec::new() } else { self.kind.to_json().to_string().into_bytes() },
+            r#type: if nested.is_some() { Vec::new() } else { kind.to_string().into_bytes() },
             nested_type: nested.map(|(attributes, nesting)| NestedType {
                 attributes: attributes.iter().map(Attribute::to_protocol).collect(),
                 nesting: nesting.into(),
@@ -153,7 +158,9 @@ impl Attribute {
             required: self.presence == Presence::Required,
             optional: matches!(self.presence, Presence::Optional | Presence::Defaulted),
             computed: matches!(self.presence, Presence::Defaulted | Presence::Computed)
-                || self.has_two_nothings(),
+                || self.has_two_nothings()
+                // A null of one type may then stand for that of another.
+                || self.is_dynamic,
             sensitive: self.sensitive,
             write_only: self.write_only,
             description_kind: protocol::StringKind::Markdown.into(),
@@ -172,7 +179,7 @@ impl Type {
     }
 
     /// Returns Terraform's JSON encoding of the type.
-    fn to_json(&self) -> Json {
+    pub fn to_json(&self) -> Json {
         match self {
             Type::Bool => json!("bool"),
             Type::Number => json!("number"),
@@ -220,8 +227,7 @@ fn attributes(schema: &Json, root: &Json) -> Vec<Attribute> {
             own.or_else(|| resolve_schema(schema, root)["description"].as_str()).unwrap_or_default();
         let description = description.replace("[`", "`").replace("`]", "`");
         let kind = kind_of(schema, root)?;
-        let sensitive =
-            ["userData", "secretAccessKey", "privateKey", "signingSecret"].contains(&member.as_str());
+        let sensitive = schema.get(SECRET).is_some();
         let mutability = if schema[IMMUTABLE] == true {
             Mutability::Immutable
         } else if schema[ONLY_GROWS] == true {

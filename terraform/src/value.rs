@@ -36,21 +36,12 @@ impl Value {
     /// # Errors
     /// When the encoding is invalid.
     pub fn read(value: Option<&DynamicValue>) -> Result<Value, String> {
-        let Some(value) = value else { return Ok(Value::Null) };
-        if value.msgpack.is_empty() {
-            let json = if value.json.is_empty() { Json::Null } else { json(&value.json)? };
-            return Ok(Value::from(json));
-        }
-        let packed = rmpv::decode::read_value(&mut &value.msgpack[..]);
-        unpack(packed.map_err(|error| format!("Terraform sent an invalid value: {error}"))?)
+        unpack(read_packed(value)?)
     }
 
     /// Encodes the value for the protocol.
     pub fn write(self) -> Option<DynamicValue> {
-        let mut msgpack = Vec::new();
-        // Writing to a `Vec` cannot fail.
-        let _ = rmpv::encode::write_value(&mut msgpack, &pack(self));
-        Some(DynamicValue { msgpack, json: Vec::new() })
+        write_packed(&pack(self))
     }
 
     /// Returns the string, if the value is one.
@@ -120,7 +111,24 @@ impl From<Json> for Value {
     }
 }
 
-fn unpack(packed: Packed) -> Result<Value, String> {
+pub(crate) fn read_packed(value: Option<&DynamicValue>) -> Result<Packed, String> {
+    let Some(value) = value else { return Ok(Packed::Nil) };
+    if value.msgpack.is_empty() {
+        let json = if value.json.is_empty() { Json::Null } else { json(&value.json)? };
+        return Ok(pack(json.into()));
+    }
+    let packed = rmpv::decode::read_value(&mut &value.msgpack[..]);
+    packed.map_err(|error| format!("Terraform sent an invalid value: {error}"))
+}
+
+pub(crate) fn write_packed(packed: &Packed) -> Option<DynamicValue> {
+    let mut msgpack = Vec::new();
+    // Writing to a `Vec` cannot fail.
+    let _ = rmpv::encode::write_value(&mut msgpack, packed);
+    Some(DynamicValue { msgpack, json: Vec::new() })
+}
+
+pub(crate) fn unpack(packed: Packed) -> Result<Value, String> {
     let unsupported =
         |unknown: &Packed| format!("Terraform sent a value whose type is not known here: {unknown}");
     Ok(match packed {
@@ -136,6 +144,8 @@ fn unpack(packed: Packed) -> Result<Value, String> {
         Packed::String(text) => {
             Value::Text(text.into_str().ok_or("Terraform sent a string that is not valid UTF-8")?)
         }
+        // The value of a dynamic attribute follows its type.
+        Packed::Array(mut typed) if matches!(typed[..], [Packed::Binary(_), _]) => unpack(typed.remove(1))?,
         Packed::Array(items) => Value::List(items.into_iter().map(unpack).collect::<Result<_, _>>()?),
         Packed::Map(members) => {
             let member = |(name, value): (Packed, Packed)| match name {
@@ -157,7 +167,7 @@ fn float(number: f64) -> Value {
     Number::from_f64(number).map_or(Value::Null, Value::Number)
 }
 
-fn pack(value: Value) -> Packed {
+pub(crate) fn pack(value: Value) -> Packed {
     match value {
         Value::Unknown => Packed::Ext(0, vec![0]),
         Value::Null => Packed::Nil,

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `#[immutable]` | an update cannot change the field, so Terraform replaces the resource |
 //! | `#[reference(Nic, Strong, exclusive, fixed)]` | the [`Kind`] that the field names, its [`LinkStrength`], and any methods of [`Link`] |
+//! | `#[secret(WriteOnly)]` | the field is stored sealed, shown according to its [`Secrecy`], and kept out of plans and from assistants |
 //!
 //! Refusals list their fields in the order of the declarations, and are stored, so released fields keep their order.
 
@@ -22,6 +23,25 @@ pub trait FieldRules {
     fn forbidden_changes(&self, old: &Self) -> Vec<&'static str>
     where
         Self: Sized;
+
+    /// Returns the `#[secret]` fields that are set.
+    fn secrets(&self) -> Vec<(&'static str, Secrecy)>;
+
+    /// Returns the texts of those fields.
+    fn secrets_mut(&mut self) -> Vec<(&'static str, &mut Box<str>)>;
+
+    /// Clears the secret field of this name.
+    fn remove_secret(&mut self, name: &str);
+}
+
+/// The callers to whom the API returns a secret field.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Secrecy {
+    /// Nobody. An update that omits the field keeps it.
+    WriteOnly,
+    /// Those who may change the resource.
+    WritersOnly,
 }
 
 /// A reference in a spec, with its constraints.

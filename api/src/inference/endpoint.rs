@@ -56,6 +56,7 @@ pub struct ModelEndpointSpec {
     pub certificate: Option<String>,
     /// The certificate's private key in PEM format; stored encrypted and never returned. An update that omits it keeps the current one.
     #[schemars(with = "Option<String>")]
+    #[secret(WriteOnly)]
     pub private_key: Option<PrivateKey>,
     /// Context length of a request, 256..1048576 tokens; defaults to 4096, or the model's own if that is shorter.
     #[schemars(range(min = 256, max = 1_048_576))]

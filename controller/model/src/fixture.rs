@@ -431,6 +431,7 @@ impl World {
             verb: "GET",
             operator: false,
             verdicts: None,
+            reader: None,
         };
         serde_json::to_value(crate::view::view(&self.state, self.get(urn), show).status.unwrap()).unwrap()
     }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use rempart_api::audit::activity;
+use rempart_api::fields::{Secrecy, WITHHELD_FIELDS};
 use rempart_api::safeguards::KEPT_EXTENSIONS;
 use rempart_api::{Metadata, MetadataVariant, Phase, Provider, ResourceView, Status, StringMap, Urn};
 use serde::{Serialize, Serializer};
@@ -13,6 +14,7 @@ use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::spec::{Spec, StatusFields};
 use crate::core::state::State;
+use crate::core::state::permissions::VerbSet;
 use crate::explain::explain_with_phase;
 use crate::fleet::orphans::lost_since;
 use crate::fleet::placement::VerdictCache;
@@ -28,6 +30,8 @@ pub struct ViewOptions<'a> {
     pub verb: &'a str,
     /// Whether to include operator-only details.
     pub operator: bool,
+    /// The subject who reads, and gets some secrets only with the permission to write. `None` for the controller itself.
+    pub reader: Option<&'a str>,
     /// Cache of placement verdicts for waiting instances. Pass one when rendering many objects of the same state.
     pub verdicts: Option<&'a VerdictCache>,
 }
@@ -94,7 +98,7 @@ pub fn view<'a>(state: &State, object: &'a Object, show: ViewOptions<'_>) -> Vie
 }
 
 /// Renders `object` with the given circumstances, under the name it was requested by: a shared catalogue entry appears under the
-/// caller's own tenant. Reads from `state` only the region and, for a SKU, whether it is that tenant's default.
+/// caller's own tenant. Reads from `state` only the region, whether a SKU is that tenant's default, and who may see a secret.
 pub fn view_in<'a>(
     state: &State,
     object: &'a Object,
@@ -105,12 +109,15 @@ pub fn view_in<'a>(
     let map = |map: &StringMap| (!map.is_empty()).then(|| map.clone());
     let (extensions, kept_extensions) = object.stated_and_kept_extensions();
     context.fields.set_some(KEPT_EXTENSIONS, map(&kept_extensions));
+    let mut spec = spec(object, show);
+    let withheld = remove_secrets(state, object, show, &mut spec);
+    context.fields.set_list(WITHHELD_FIELDS, withheld);
     ResourceView {
         labels: map(&object.labels),
         annotations: map(&object.annotations),
         extensions: map(&extensions),
         metadata: metadata(state, object, requested_urn, show.verb),
-        spec: spec(object, show),
+        spec,
         status: if object.urn.kind().info().has_status {
             Some(status(object, context))
         } else {
@@ -174,8 +181,28 @@ fn spec<'a>(object: &'a Object, show: ViewOptions<'_>) -> SpecView<'a> {
                 .collect();
             Cow::Owned(region.into())
         }
-        other => other.rules().redacted().map_or(Cow::Borrowed(other), Cow::Owned),
+        other => Cow::Borrowed(other),
     })
+}
+
+/// Removes the secrets that the reader must not see, and returns those that a writer would get.
+fn remove_secrets(
+    state: &State,
+    object: &Object,
+    show: ViewOptions<'_>,
+    spec: &mut SpecView<'_>,
+) -> Vec<&'static str> {
+    let mut withheld = Vec::new();
+    for (name, secrecy) in object.spec.rules().secrets() {
+        if secrecy == Secrecy::WritersOnly {
+            if show.reader.is_none_or(|reader| state.is_allowed(reader, &object.urn, VerbSet::PUT)) {
+                continue;
+            }
+            withheld.push(name);
+        }
+        spec.0.to_mut().remove_secret(name);
+    }
+    withheld
 }
 
 fn status(object: &Object, context: ViewContext) -> StatusView {

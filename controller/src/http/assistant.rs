@@ -277,15 +277,8 @@ fn summary_line(view: &Value) -> String {
             value => short[part] = value.clone(),
         }
     }
-    for (part, left_out) in [
-        ("status", "conditions"),
-        ("spec", "userData"),
-        ("spec", "secretAccessKey"),
-        ("spec", "signingSecret"),
-    ] {
-        if let Some(part) = short[part].as_object_mut() {
-            part.remove(left_out);
-        }
+    if let Some(status) = short["status"].as_object_mut() {
+        status.remove("conditions");
     }
     rempart_mcp::for_language_model(short).to_string()
 }

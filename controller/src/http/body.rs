@@ -68,6 +68,9 @@ fn read_replacement(urn: &Urn, region: &str, json: &Value) -> Result<(Body, Vec<
     match (metadata, parse_spec(urn, json), labels, annotations, map(json, "extensions")) {
         (Ok(()), Ok(spec), Ok(labels), Ok(annotations), Ok(extensions)) => {
             let unknown = json.get("spec").map(|spec| fields::unknown(urn.kind(), spec)).unwrap_or_default();
+            if let Some(field) = unknown.iter().find(|field| field.is_in_rule(urn.kind())) {
+                return Err(unknown_in_rule(field));
+            }
             Ok((Body { labels, annotations, extensions, spec, ..Body::placeholder() }, unknown))
         }
         (metadata, spec, labels, annotations, extensions) => {
@@ -80,6 +83,16 @@ fn read_replacement(urn: &Urn, region: &str, json: &Value) -> Result<(Body, Vec<
             Err(first.unwrap_or_else(|| unreachable!("one of them failed")))
         }
     }
+}
+
+fn unknown_in_rule(field: &UnknownField) -> ApiError {
+    let why = match &field.nearest {
+        Some(nearest) => {
+            message!("rule.field-misspelt", "is not a field of a rule; did you mean {nearest:?}?")
+        }
+        None => message!("rule.field-unknown", "is not a field of a rule; remove it"),
+    };
+    invalid(&format!("/spec{}", field.pointer), why)
 }
 
 fn parse_spec(urn: &Urn, json: &serde_json::Map<String, Value>) -> Result<Spec, ApiError> {

@@ -327,6 +327,13 @@ fn status(kind: Kind, schemas: &mut SchemaGenerator) -> Option<Value> {
             "description": "The extensions that are in force although the last PUT omitted them, such as deletion protection",
         });
     }
+    if fields::secrets(kind).any(|(_, secrecy)| secrecy == fields::Secrecy::WritersOnly) {
+        status["properties"][fields::WITHHELD_FIELDS] = json!({
+            "type": "array",
+            "items": { "type": "string" },
+            "description": "The spec fields that are set, but are shown only to those who may change the resource",
+        });
+    }
     status["properties"]["messageId"] = schemas.subschema_for::<MessageId>().to_value();
     status["properties"]["messageId"]["description"] =
         "The id of the message in the newest condition, for its translation".into();

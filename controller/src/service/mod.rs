@@ -309,7 +309,7 @@ impl Service {
         match &request.call {
             Call::Get { urn } => {
                 let object = state.get_visible(urn).ok_or_else(|| ServiceError::not_found(urn))?;
-                let show = self.presentation("GET", operator);
+                let show = self.presentation("GET", operator, &request.caller);
                 let view = match object.urn.kind() {
                     // The cache must not hold a view with a secret key.
                     Kind::ObjectStorageAccount => self.render_for(request, state, object, show)?,
@@ -326,7 +326,7 @@ impl Service {
             Call::Trace { urn, connection } => progress::trace(state, urn, connection),
             Call::Orphans { .. } => Ok(Reply::Orphans(Box::new(rempart_model::orphans(state)))),
             Call::List { from, page } => {
-                let show = || self.presentation("GET", operator);
+                let show = || self.presentation("GET", operator, &request.caller);
                 let lists = &self.inner.lists;
                 let allowed = authorise::visible_part(state, &request.caller, from);
                 let query = list::Query { from, tenant: request.tenant(), page, allowed };
@@ -432,7 +432,7 @@ impl Service {
         match outcome {
             Ok(Answer::Put { created, object }) => {
                 let state = self.inner.replica.state();
-                let show = self.presentation("PUT", operator);
+                let show = self.presentation("PUT", operator, &request.caller);
                 // As this PUT left it; explanations look at the State as it is now.
                 let view = self.render_for(request, &state, object, show)?;
                 Ok(Reply::Resource { created: *created, view })
@@ -462,12 +462,13 @@ impl Service {
         }
     }
 
-    fn presentation<'a>(&'a self, verb: &'a str, operator: bool) -> ViewOptions<'a> {
+    fn presentation<'a>(&'a self, verb: &'a str, operator: bool, caller: &'a Caller) -> ViewOptions<'a> {
         ViewOptions {
             public_url: &self.inner.settings.public_url,
             providers: &ADVERTISED_PROVIDERS,
             verb,
             operator,
+            reader: Some(&caller.subject),
             verdicts: None,
         }
     }

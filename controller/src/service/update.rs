@@ -8,12 +8,22 @@ use rempart_api::settings::{self, SECTIONS};
 use rempart_api::{ErrorCode, StringMap};
 use rempart_model::{
     BatchCommand, BatchOrigin, BatchStep, Command, ExpectedVersion, FieldError, Object, Refusal, Spec, State,
-    view,
+    ViewOptions, view,
 };
 use serde_json::{Value, json};
 
 use super::view_cache::decrypted;
 use super::{Body, Call, Service, ServiceError};
+
+/// The options for a view that no client gets.
+const STORED: ViewOptions<'_> = ViewOptions {
+    public_url: "",
+    providers: &[],
+    verb: "GET",
+    operator: false,
+    reader: None,
+    verdicts: None,
+};
 
 impl Body {
     /// Makes this body keep all settings but those that the request `sent` mentions.
@@ -63,7 +73,7 @@ impl Service {
         // The view lacks the write-only secrets, which `apply` keeps only as long as they go to the same address.
         let opened = decrypted(&self.inner.sealer, existing)?;
         let kind = existing.urn.kind();
-        let stored = json!(view(state, &opened, self.presentation("GET", false)));
+        let stored = json!(view(state, &opened, STORED));
         let mut merged = if body.stated.is_some() { settings::merge(kind, &stored, &update) } else { parsed };
         if let Some(client) = &body.older_client {
             client.keep_additions(kind, &stored, &mut merged);

@@ -318,7 +318,7 @@ impl Watch {
     }
 
     fn text(&self, state: &State, part: &WatchTarget, object: &Arc<Object>) -> Result<Json, ServiceError> {
-        let show = self.service.presentation("GET", self.caller.operates);
+        let show = self.service.presentation("GET", self.caller.operates, &self.caller);
         let sealer = &self.service.inner.sealer;
         self.service.inner.views.render(state, object, part.requested_urn.tenant(), show, sealer)
     }

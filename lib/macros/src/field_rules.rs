@@ -6,6 +6,7 @@ use syn::{Attribute, Error, Field, Ident, ItemStruct, Token, parse_quote};
 
 pub(crate) fn expand(mut spec: ItemStruct) -> syn::Result<proc_macro::TokenStream> {
     let (mut links, mut comparisons) = (Vec::new(), Vec::new());
+    let (mut secrets, mut declared, mut removals) = (Vec::new(), Vec::new(), Vec::new());
     for field in &mut spec.fields {
         let (name, pointer) = (field.ident.clone(), format!("/spec/{}", json_name(field)));
         // A type that merely contains a reference declares the extensions on its own field.
@@ -34,6 +35,16 @@ pub(crate) fn expand(mut spec: ItemStruct) -> syn::Result<proc_macro::TokenStrea
             comparisons.push(quote!((self.#name != old.#name).then_some(#pointer)));
             extensions.push(quote!("x-immutable" = true));
         }
+        if let Some(attribute) = take(field, "secret") {
+            let audience: Ident = attribute.parse_args()?;
+            let (audience, key) = (quote!(crate::fields::Secrecy::#audience), json_name(field));
+            // Any other type is a wrapper that keeps the text out of logs.
+            let text = if type_name.contains("Box") { quote!(value) } else { quote!(&mut value.0) };
+            secrets.push(quote!(self.#name.as_mut().map(|value| (#key, #text))));
+            declared.push(quote!(self.#name.is_some().then_some((#key, #audience))));
+            removals.push(quote!(if name == #key { self.#name = None; }));
+            extensions.push(quote!("x-secret" = #audience));
+        }
         field.attrs.extend(extensions.iter().map(|one| parse_quote!(#[schemars(extend(#one))])));
     }
     let name = &spec.ident;
@@ -51,6 +62,18 @@ pub(crate) fn expand(mut spec: ItemStruct) -> syn::Result<proc_macro::TokenStrea
 
             fn forbidden_changes(&self, old: &Self) -> Vec<&'static str> {
                 [None #(, #comparisons)*].into_iter().flatten().collect()
+            }
+
+            fn secrets(&self) -> Vec<(&'static str, crate::fields::Secrecy)> {
+                [None #(, #declared)*].into_iter().flatten().collect()
+            }
+
+            fn secrets_mut(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
+                [None #(, #secrets)*].into_iter().flatten().collect()
+            }
+
+            fn remove_secret(&mut self, name: &str) {
+                #(#removals)*
             }
         }
     };

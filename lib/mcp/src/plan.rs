@@ -123,6 +123,17 @@ pub enum Step {
     },
 }
 
+/// Returns `body` with the secret fields of `existing` that it omits.
+fn with_secrets(kind: Kind, existing: &ResourceView, body: &Value) -> Value {
+    let mut body = body.clone();
+    for (name, _) in rempart_api::fields::secrets(kind) {
+        if let (Some(spec), Some(value)) = (body["spec"].as_object_mut(), existing.spec.get(name)) {
+            spec.entry(name).or_insert_with(|| value.clone());
+        }
+    }
+    body
+}
+
 impl Plan {
     /// Plans `desired` against `existing`, the current state of the resource called `name`. Returns a description, and a plan unless there
     /// is nothing to do.
@@ -155,13 +166,15 @@ impl Plan {
             let body = json!({
                 "labels": view.labels, "annotations": view.annotations, "extensions": view.extensions, "spec": spec,
             });
+            // The assistant cannot see the secrets, and its plan must not contain them.
+            let shown = crate::for_language_model(json!(view));
             // The plan is bound to this version, and has to show the result.
-            let mut body = rempart_api::settings::merge(urn.kind(), &json!(view), &body);
-            let changes = changes(view, &body);
+            let mut body = rempart_api::settings::merge(urn.kind(), &shown, &body);
+            let changes = changes(view, &with_secrets(urn.kind(), view, &body));
             if changes.is_empty() {
                 return Ok((format!("{name} is already up to date: nothing to do."), None));
             }
-            rempart_api::safeguards::clear_removed(urn.kind(), &json!(view), &mut body);
+            rempart_api::safeguards::clear_removed(urn.kind(), &shown, &mut body);
             let summary = format!("{name} would change: {}.", changes.join("; "));
             return Ok((summary, Some(Plan { urn, version, created_at, step: Step::Write(body) })));
         }
@@ -206,6 +219,13 @@ impl Plan {
             step: Step::Workflow { workflow, dry_run_id: dry_run.id.clone() },
         };
         (summary, workflow::has_effect(dry_run).then_some(plan))
+    }
+
+    /// Adds the secrets that a write omits, and thereby keeps. Call it just before the plan is carried out.
+    pub fn keep_secrets(&mut self, existing: Option<&ResourceView>) {
+        if let (Step::Write(body), Some(existing)) = (&mut self.step, existing) {
+            *body = with_secrets(self.urn.kind(), existing, body);
+        }
     }
 
     /// Returns the user data of a launch or rebuild, if it has any.

@@ -176,16 +176,19 @@ fn tool(name: &str, description: &str, properties: &Value, required: &[&str], hi
     json!({ "name": name, "description": description, "inputSchema": schema, "annotations": hints })
 }
 
-/// Removes the message ids from a response, which only repeat its texts, and the secret key of an S3 account, which must not reach the
+/// Removes the message ids from a response, which only repeat its texts, and all secrets, which must not reach the
 /// model's provider.
 pub fn for_language_model(mut response: Value) -> Value {
     let Value::Object(members) = &mut response else { return response };
     members.retain(|name, _| {
         !["blockedId", "messageId", "waitsForId", "nextId", "secretKey"].contains(&name.as_str())
+            && !rempart_api::fields::is_secret(name)
     });
     for (name, value) in members {
         match (name.as_str(), value) {
-            ("status" | "step" | "drain" | "failover", value) => *value = for_language_model(value.take()),
+            ("spec" | "status" | "step" | "drain" | "failover", value) => {
+                *value = for_language_model(value.take())
+            }
             ("steps" | "remaining" | "routes" | "rules" | "conditions", Value::Array(steps)) => {
                 steps.iter_mut().for_each(|step| *step = for_language_model(step.take()))
             }

@@ -7,7 +7,7 @@ use rempart_api::protection::is_protected;
 use rempart_api::{Kind, Urn};
 
 use super::{Lifecycle, Outcome, Run, WaitResult, is_recreated, recreated, timeout};
-use crate::attachments::{detach, is_detachable};
+use crate::attachments::{admits_all_without_group, detach, is_detachable};
 use crate::conflict::{Conflict, RetrySchedule};
 use crate::diagnostics::{error, from_failure, full_name, warning};
 use crate::protocol::Diagnostic;
@@ -24,8 +24,8 @@ const BOOT_VOLUME: &str = "\n\nTerraform deletes before it updates. To give an i
 const GROUP_GAP: &str = "A NIC without groups accepts no inbound traffic and allows all outbound traffic. To replace a group without a gap, \
                          set create_before_destroy on it.";
 
-const SERVICE_GROUP_GAP: &str = "A load balancer or NAT gateway without groups lets every connection pass. To replace a group without a gap, \
-                                 set create_before_destroy on it.";
+const NEEDED_GROUP: &str = "\n\nTerraform deletes before it updates, and a load balancer or NAT gateway without its group would let \
+                            every connection pass. To replace the group, set create_before_destroy on it.";
 
 const GATEWAY_ADDRESS: &str = "\n\nA NAT gateway always needs a public IP. To replace it, give the public IP a new name and set \
                                create_before_destroy on it.";
@@ -123,13 +123,16 @@ impl Lifecycle<'_> {
             {
                 (may_detach, advice) = (false, NEEDED_CERTIFICATE.to_owned());
             }
+            let needs_group =
+                |user: &Urn| admits_all_without_group(user.kind()) && !run.journal.is_released(user, urn);
+            if may_detach && urn.kind() == Kind::SecurityGroup && users.iter().any(needs_group) {
+                (may_detach, advice) = (false, NEEDED_GROUP.to_owned());
+            }
             for holder in users.iter().filter(|_| may_detach) {
                 match detach(self.client, holder, urn).await {
                     Ok(true) => {
                         let gap = match (urn.kind(), holder.kind()) {
-                            (Kind::SecurityGroup, Kind::LoadBalancer | Kind::NatGateway) => {
-                                Some(SERVICE_GROUP_GAP)
-                            }
+                            (Kind::SecurityGroup, holder) if admits_all_without_group(holder) => None,
                             (Kind::SecurityGroup, _) => Some(GROUP_GAP),
                             (Kind::Certificate, _) => Some(CERTIFICATE_GAP),
                             _ => None,

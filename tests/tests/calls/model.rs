@@ -374,13 +374,14 @@ impl Model {
         json!(view_in(&self.state, object, &requested, show, view_context(&self.state, object, show)))
     }
 
-    fn presentation<'a>(&'a self, verb: &'a str, caller: &str) -> ViewOptions<'a> {
+    fn presentation<'a>(&'a self, verb: &'a str, caller: &'a str) -> ViewOptions<'a> {
         ViewOptions {
             public_url: &self.public_url,
             providers: &ADVERTISED,
             verb,
             operator: caller == OPERATOR,
             verdicts: None,
+            reader: Some(caller),
         }
     }
 }
@@ -409,10 +410,14 @@ fn parse_body(urn: &Urn, text: &str) -> Result<PutBody, ExpectedError> {
         None if may_lack => json!({}),
         None => return Err(invalid("/spec")),
     };
+    let unknown = rempart_api::fields::unknown(urn.kind(), &spec);
     let spec = Spec::parse(urn.kind(), &spec).map_err(|error| match error.kind {
         SpecErrorKind::Type => malformed().at(&error.pointer),
         SpecErrorKind::Value => invalid(&error.pointer),
     })?;
+    if let Some(field) = unknown.iter().find(|field| field.is_in_rule(urn.kind())) {
+        return Err(invalid(&format!("/spec{}", field.pointer)));
+    }
     let map = |name: &str| {
         let empty = json!({});
         let members = body.get(name).filter(|map| !map.is_null()).unwrap_or(&empty).as_object();

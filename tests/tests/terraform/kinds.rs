@@ -66,8 +66,8 @@ async fn every_kind_is_imported_and_its_drift_detected() {
         assert!(differs("labels") && differs("annotations"), "{urn}");
         for one in resource.spec.iter().filter(|one| !one.member.is_empty()) {
             let is_changed = after.get(&one.member) != before.get(&one.member);
-            // A volume that another client has attached is not a difference.
-            let is_drift = is_changed && one.name != "data_volumes";
+            // A volume that another client has attached is not a difference, and a secret key cannot be read.
+            let is_drift = is_changed && !["data_volumes", "secret_access_key"].contains(&one.name.as_str());
             assert_eq!(differs(&one.name), is_drift, "{urn}: {}", one.name);
         }
         let (planned, _) =

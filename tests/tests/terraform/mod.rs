@@ -7,6 +7,7 @@ pub(crate) mod client;
 mod crashes;
 pub(crate) mod driver;
 mod figures;
+mod firewall;
 mod installed;
 mod instances;
 pub(crate) mod kinds;
@@ -16,6 +17,7 @@ mod released;
 mod replacement;
 mod restored;
 pub(crate) mod samples;
+mod secrets;
 mod settings;
 
 /// `WRITE_DOCS=1 cargo test --workspace --test e2e terraform::the_reference` regenerates the page.

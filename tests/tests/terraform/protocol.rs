@@ -196,15 +196,21 @@ async fn image_is_created_from_the_planned_file() {
 async fn secrets_reach_the_server_but_not_the_plan_or_state() {
     let fixture = fixture().await;
     let mut provider = fixture.provider_as("operator").await;
-    let (target, urn) = ("rempart_backup_target", Urn::global(Kind::BackupTarget, "bucket"));
+    let target = "rempart_backup_target";
     let config = |secret: &str, version: u32, region: &str| {
         object(json!({
             "name": "bucket", "place": "s3://bucket/p", "region": region, "access_key_id": "a", "secret_access_key_wo": secret,
             "secret_access_key_wo_version": version,
         }))
     };
-    let stored =
-        async || fixture.operator.get(&urn).await.expect("it exists").spec["secretAccessKey"].clone();
+    // Only the recovery kit shows the secret.
+    let stored = async || {
+        let kit = fixture.operator.recovery_kit().await.expect("a kit").text;
+        ["first", "second", "third"]
+            .into_iter()
+            .find(|secret| kit.contains(&format!("= {secret:?}")))
+            .unwrap_or_default()
+    };
     let mut state = provider.create(target, &config("first", 1, "a")).await;
     assert_eq!(stored().await, "first");
     // A new secret is sent only with a new version; the stored one survives other changes.

@@ -144,6 +144,10 @@ impl Exporter<'_> {
         let keys = view.spec["sshKeys"].as_array().cloned().unwrap_or_default();
         let seed = json!({ "instance-id": instance_id.as_ref().unwrap_or(&name), "local-hostname": name, "public-keys": keys });
         self.write(&format!("{workspace}/seeds/{name}/meta-data"), format!("{seed:#}\n"))?;
+        if view.withholds("userData") {
+            let why = "reading it requires the permission to change the instance";
+            self.manifest.record_missing(format!("user data of {}", full_name(urn)), why);
+        }
         let user_data = view.spec["userData"].as_str().unwrap_or_default().to_owned();
         self.write(&format!("{workspace}/seeds/{name}/user-data"), &user_data)?;
         let exported_at = Timestamp::from_unix_ms(now_ms());

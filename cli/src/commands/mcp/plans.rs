@@ -31,7 +31,9 @@ impl Plans {
             None => Plan::new(desired, urn, &name, existing.as_ref()).map_err(Failure::usage)?,
         };
         let Some(plan) = plan else { return Ok(description) };
-        if let Some(body) = plan.put_body() {
+        let mut complete = plan.clone();
+        complete.keep_secrets(existing.as_ref());
+        if let Some(body) = complete.put_body() {
             let (problems, report) =
                 apply::dry_run_problems(session, &[(plan.urn.clone(), body.clone())]).await?;
             if let [Some(problem)] = &problems[..] {
@@ -49,11 +51,14 @@ impl Plans {
 
     pub(super) async fn execute(&self, session: &Session<'_>, chosen: &CarryOutArgs) -> Result<String> {
         let plan = self.0.lock().remove(&chosen.id);
-        let (_, plan) = plan.filter(|(created_at, _)| created_at.elapsed() < PLAN_TTL).ok_or_else(|| {
-            Failure::usage("plan not found: a plan can be used once, within 15 minutes")
-                .next("Create a new plan")
-        })?;
-        plan.check(session.find(&plan.urn).await?.as_ref()).map_err(Failure::usage)?;
+        let (_, mut plan) =
+            plan.filter(|(created_at, _)| created_at.elapsed() < PLAN_TTL).ok_or_else(|| {
+                Failure::usage("plan not found: a plan can be used once, within 15 minutes")
+                    .next("Create a new plan")
+            })?;
+        let existing = session.find(&plan.urn).await?;
+        plan.check(existing.as_ref()).map_err(Failure::usage)?;
+        plan.keep_secrets(existing.as_ref());
         let (urn, client) = (&plan.urn, &session.client);
         let mut text = plan.accepted_text(&full_name(urn));
         match &plan.step {

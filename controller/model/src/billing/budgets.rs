@@ -81,7 +81,7 @@ impl State {
 }
 
 impl SpecRules for BudgetSpec {
-    without!(secrets, zone, usage, meters, dependents);
+    without!(zone, usage, meters, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/amount", self.amount.into(), 0, 1_000_000_000);

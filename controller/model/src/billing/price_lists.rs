@@ -26,7 +26,7 @@ const CURRENCIES: &str = "\
     ZMW ZWG ZWL";
 
 impl SpecRules for PriceListSpec {
-    without!(secrets, zone, usage, status, dependents);
+    without!(zone, usage, status, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if self.start().is_none() {

@@ -61,7 +61,7 @@ fn objects_in_zone<'a>(state: &'a State, zone: &'a str) -> impl Iterator<Item = 
 }
 
 impl SpecRules for RegionSpec {
-    without!(secrets, zone, usage, meters, status, explain, dependents);
+    without!(zone, usage, meters, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/availableZones", self.available_zones.len(), 1, 32);

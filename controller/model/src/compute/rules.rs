@@ -25,7 +25,7 @@ use crate::network;
 pub(super) const MAX_SSH_KEY_CHARACTERS: usize = 4096;
 
 impl SpecRules for InstanceSpec {
-    without!(redacted, status, dependents);
+    without!(status, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_zone(state, faults, "/spec/zone", &self.zone);
@@ -57,10 +57,6 @@ impl SpecRules for InstanceSpec {
             let why = message!("instance.too-many-nics", "must have at most 16 NICs; got {}", nics.len());
             faults.add("/spec/additionalNicRefs", why);
         }
-    }
-
-    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
-        self.user_data.as_mut().map(|text| ("userData", text)).into_iter().collect()
     }
 
     fn new_detail(&self) -> Detail {
@@ -191,7 +187,7 @@ impl SpecRules for InstanceSpec {
 }
 
 impl SpecRules for InstanceSkuSpec {
-    without!(secrets, zone, admit, usage, status, explain, dependents);
+    without!(zone, admit, usage, status, explain, dependents);
 
     fn meters(&self, _state: &State, object: &Object) -> Option<Meters> {
         annotated_price(object, MONTHLY_PRICE, INSTANCE)

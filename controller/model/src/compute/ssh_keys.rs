@@ -13,7 +13,7 @@ use crate::core::state::State;
 const PUBLIC_KEY: &str = "/spec/publicKey";
 
 impl SpecRules for SshKeySpec {
-    without!(secrets, zone, admit, usage, meters, status, explain, dependents);
+    without!(zone, admit, usage, meters, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         faults.extend(self.fingerprint().err().map(|why| FieldError::new(PUBLIC_KEY, why.to_string())));

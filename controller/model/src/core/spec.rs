@@ -90,7 +90,12 @@ macro_rules! specs {
             /// Fields to be sealed before the spec is proposed, and unsealed before it is shown or sent to a host, by
             /// name below `/spec`. Only those that are set.
             pub fn secrets_mut(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
-                match self { $(Spec::$kind(spec) => Arc::make_mut(spec).secrets()),+ }
+                match self { $(Spec::$kind(spec) => Arc::make_mut(spec).secrets_mut()),+ }
+            }
+
+            /// Clears the secret field of this name.
+            pub(crate) fn remove_secret(&mut self, name: &str) {
+                match self { $(Spec::$kind(spec) => Arc::make_mut(spec).remove_secret(name)),+ }
             }
 
             /// Returns the hooks of this spec's kind.

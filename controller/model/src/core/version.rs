@@ -253,7 +253,7 @@ impl ClusterVersion {
     pub(crate) const WITH_STABLE_ROUTERS: ClusterVersion = ClusterVersion(7);
     /// The first version that backs the control plane up to the backup targets, and hands out a recovery kit.
     pub const WITH_RECOVERY: ClusterVersion = ClusterVersion(7);
-    /// The first version in which a PUT keeps the extensions that are safeguards.
+    /// The first version in which a PUT keeps the extensions that are safeguards, and the secret key of a backup target.
     pub(crate) const WITH_KEPT_SAFEGUARDS: ClusterVersion = ClusterVersion(7);
     /// The first version in which a schedule can cover instances and unattached volumes, and records its refused backups.
     pub(crate) const WITH_WORKSPACE_SCHEDULES: ClusterVersion = ClusterVersion(7);

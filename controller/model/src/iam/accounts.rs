@@ -20,7 +20,7 @@ const MAX_KEYS: usize = 8;
 const KEY_CHARACTERS: usize = 43;
 
 impl SpecRules for ServiceAccountSpec {
-    without!(secrets, zone, usage, meters, status, explain, dependents);
+    without!(zone, usage, meters, status, explain, dependents);
 
     fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {
         let old = put.old.map_or(&[][..], |old| &old.keys);
@@ -71,7 +71,7 @@ impl SpecRules for ServiceAccountSpec {
 }
 
 impl SpecRules for TokenRevocationSpec {
-    without!(secrets, zone, admit, usage, meters, status, explain, dependents);
+    without!(zone, admit, usage, meters, status, explain, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_text(faults, "/spec/subject", &self.subject, max_subject_length(state));

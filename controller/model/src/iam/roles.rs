@@ -16,7 +16,7 @@ const MAX_RESOURCES: usize = 256;
 const MAX_VERBS: usize = 16;
 
 impl SpecRules for RoleSpec {
-    without!(secrets, zone, admit, usage, meters, status, explain, dependents);
+    without!(zone, admit, usage, meters, status, explain, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/permissions", self.permissions.len(), 1, MAX_PERMISSIONS);
@@ -70,7 +70,7 @@ fn check_permission(state: &State, faults: &mut Vec<FieldError>, pointer: &str, 
 }
 
 impl SpecRules for RoleAssignmentSpec {
-    without!(secrets, zone, admit, usage, meters, status, dependents);
+    without!(zone, admit, usage, meters, status, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/roles", self.roles.len(), 1, 32);

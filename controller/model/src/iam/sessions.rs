@@ -21,7 +21,7 @@ const MAX_SESSIONS_PER_SUBJECT: usize = 50;
 const MAX_SWEPT: usize = 16;
 
 impl SpecRules for SessionSpec {
-    without!(secrets, zone, admit, usage, meters, status, explain, dependents);
+    without!(zone, admit, usage, meters, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         faults

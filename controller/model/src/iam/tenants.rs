@@ -18,7 +18,7 @@ use crate::core::tx::{ObjectChange, Tx};
 const MAX_SUBJECTS: usize = 1024;
 
 impl SpecRules for TenantSpec {
-    without!(secrets, zone, usage, meters, explain);
+    without!(zone, usage, meters, explain);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         if self.owners.is_empty() || self.owners.len() > 256 {
@@ -68,7 +68,7 @@ impl SpecRules for TenantSpec {
 }
 
 impl SpecRules for WorkspaceQuotaSpec {
-    without!(check, secrets, zone, admit, usage, meters, explain, dependents);
+    without!(check, zone, admit, usage, meters, explain, dependents);
 
     fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
         add_usage(state, object.urn.tenant(), object.urn.name(), fields);

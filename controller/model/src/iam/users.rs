@@ -26,7 +26,7 @@ const MAX_PASSKEYS: usize = 10;
 const MAX_RESETS_KEPT: usize = 10;
 
 impl SpecRules for UserSpec {
-    without!(secrets, zone, admit, usage, meters, explain, dependents);
+    without!(zone, admit, usage, meters, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if let Some(name) = &self.display_name {

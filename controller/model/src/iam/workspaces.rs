@@ -23,7 +23,7 @@ const MAX_DEPTH: usize = 16;
 const MAX_LEFTOVERS: usize = 1000;
 
 impl SpecRules for WorkspaceSpec {
-    without!(secrets, zone, usage, meters, explain);
+    without!(zone, usage, meters, explain);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if self.0.values().any(|value| deeper_than(value, MAX_DEPTH - 1)) {

@@ -103,18 +103,8 @@ impl SpecRules for ModelSpec {
         }
     }
 
-    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
-        self.hub_token.iter_mut().map(|token| ("hubToken", &mut token.0)).collect()
-    }
-
     fn new_detail(&self) -> Detail {
         Detail::Model(Box::new(NOT_STARTED))
-    }
-
-    fn redacted(&self) -> Option<Spec> {
-        let mut shown = self.hub_token.is_some().then(|| self.clone())?;
-        shown.hub_token = None;
-        Some(shown.into())
     }
 
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {

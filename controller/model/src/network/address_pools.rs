@@ -11,7 +11,7 @@ use crate::core::state::State;
 use crate::core::tx::Tx;
 
 impl SpecRules for AddressPoolSpec {
-    without!(secrets, zone, usage, meters, status, explain, dependents);
+    without!(zone, usage, meters, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/blocks", self.blocks.len(), 1, 64);

@@ -28,7 +28,7 @@ pub(crate) fn requested_addresses(spec: &NicSpec) -> Vec<IpAddr> {
 }
 
 impl SpecRules for NicSpec {
-    without!(secrets, zone, explain, dependents, meters);
+    without!(zone, explain, dependents, meters);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let addresses = self.addresses.as_deref().unwrap_or_default();
@@ -92,7 +92,7 @@ impl SpecRules for NicSpec {
 }
 
 impl SpecRules for PublicIpSpec {
-    without!(secrets, zone, usage);
+    without!(zone, usage);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let Some(text) = &self.address else { return };
@@ -149,7 +149,7 @@ impl SpecRules for PublicIpSpec {
 const ROUTER_MAC: u64 = 0x0200_5e00_0001;
 
 impl SpecRules for NetworkSkuSpec {
-    without!(secrets, zone, admit, usage, meters, status, explain, dependents);
+    without!(zone, admit, usage, meters, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/bandwidth", self.bandwidth.into(), 1, 800_000);

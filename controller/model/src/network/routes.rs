@@ -51,7 +51,7 @@ fn target_among(route: &Route, kinds: &[Kind]) -> Result<ReferenceTarget, Messag
 }
 
 impl SpecRules for RouteTableSpec {
-    without!(secrets, zone, usage, meters, explain);
+    without!(zone, usage, meters, explain);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/routes", self.routes.len(), 1, 1000);

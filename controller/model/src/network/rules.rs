@@ -50,7 +50,7 @@ pub(crate) fn pointer_of(cidr: &str, version: IpVersion) -> String {
 }
 
 impl SpecRules for NetworkSpec {
-    without!(secrets, zone, usage, meters, explain);
+    without!(zone, usage, meters, explain);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let additional = self.additional_cidrs.as_deref().unwrap_or_default();
@@ -113,7 +113,7 @@ impl SpecRules for NetworkSpec {
 }
 
 impl SpecRules for SubnetSpec {
-    without!(secrets, usage, meters, explain, dependents);
+    without!(usage, meters, explain, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_cidr(faults, "/spec/cidr", &self.cidr);
@@ -150,7 +150,7 @@ impl SpecRules for SubnetSpec {
 }
 
 impl SpecRules for InternetGatewaySpec {
-    without!(check, secrets, zone, admit, usage, meters, status, explain, dependents);
+    without!(check, zone, admit, usage, meters, status, explain, dependents);
 
     fn check_deletion(&self, tx: &Tx, object: &Object) -> Result<(), Refusal> {
         tx.check_gateway_unused(object)

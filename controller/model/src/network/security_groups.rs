@@ -22,7 +22,7 @@ const MAX_PORTS: usize = 100;
 pub(crate) const PEERS: [Kind; 3] = [Kind::InternetGateway, Kind::Instance, Kind::SecurityGroup];
 
 impl SpecRules for SecurityGroupSpec {
-    without!(secrets, zone, admit, usage, meters, explain);
+    without!(zone, admit, usage, meters, explain);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let rules = self.rules.as_deref().unwrap_or_default();
@@ -63,7 +63,7 @@ impl SpecRules for SecurityGroupSpec {
 }
 
 impl SpecRules for SecurityGroupRuleSpec {
-    without!(secrets, zone, admit, usage, meters, status, explain, dependents);
+    without!(zone, admit, usage, meters, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_rule(faults, "/spec", self);

@@ -53,7 +53,7 @@ fn is_signing_secret(text: &str) -> bool {
 }
 
 impl SpecRules for NotificationChannelSpec {
-    without!(redacted, zone, usage, meters, status, dependents);
+    without!(zone, usage, meters, status, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         match (&self.email, &self.url) {
@@ -82,10 +82,6 @@ impl SpecRules for NotificationChannelSpec {
         if let Some(topics) = &self.topics {
             check_count(faults, "/spec/topics", topics.len(), 1, 16);
         }
-    }
-
-    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
-        self.signing_secret.iter_mut().map(|secret| ("signingSecret", &mut secret.0)).collect()
     }
 
     fn check_clear_secrets(&self, faults: &mut Vec<FieldError>) {

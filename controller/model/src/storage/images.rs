@@ -20,7 +20,7 @@ use crate::core::state::usage::UsageSums;
 use crate::core::tx::Tx;
 
 impl SpecRules for ImageSpec {
-    without!(secrets, zone, status, explain, dependents);
+    without!(zone, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let Some(source) = &self.source else { return };

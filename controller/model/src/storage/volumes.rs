@@ -27,7 +27,7 @@ use crate::core::state::usage::UsageSums;
 use crate::core::tx::{ObjectChange, Tx};
 
 impl SpecRules for BlockStorageSpec {
-    without!(secrets, zone, explain);
+    without!(zone, explain);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/sizeGB", self.size_gb.into(), 1, 1_000_000);
@@ -121,7 +121,7 @@ impl SpecRules for BlockStorageSpec {
 }
 
 impl SpecRules for StorageSkuSpec {
-    without!(secrets, zone, admit, usage, status, explain, dependents);
+    without!(zone, admit, usage, status, explain, dependents);
 
     fn meters(&self, _state: &State, object: &Object) -> Option<Meters> {
         annotated_price(object, MONTHLY_PRICE_PER_GB, VOLUME)

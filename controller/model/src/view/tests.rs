@@ -21,6 +21,7 @@ const SHOW: ViewOptions<'_> = ViewOptions {
     verb: "GET",
     operator: false,
     verdicts: None,
+    reader: None,
 };
 
 /// A world with one of every kind, and the URN of each.

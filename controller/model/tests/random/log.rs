@@ -22,8 +22,14 @@ const VIEW_CHECK_INTERVAL: usize = 16;
 /// Checks that views can be cached: an unchanged object with unchanged circumstances renders the same view.
 fn check_views(before: &State, after: &State) {
     for operator in [false, true] {
-        let show =
-            ViewOptions { public_url: "http://api", providers: &[], verb: "GET", operator, verdicts: None };
+        let show = ViewOptions {
+            public_url: "http://api",
+            providers: &[],
+            verb: "GET",
+            operator,
+            verdicts: None,
+            reader: None,
+        };
         let same =
             |object: &&Arc<Object>| before.get(&object.urn).is_some_and(|old| Arc::ptr_eq(old, object));
         for object in after.objects().filter(same) {

@@ -55,7 +55,14 @@ pub(crate) fn record_entry(state: &State, applied: &ApplyResult) {
                 view(
                     state,
                     object,
-                    ViewOptions { public_url: "", providers: &[], verb: "GET", operator, verdicts: None },
+                    ViewOptions {
+                        public_url: "",
+                        providers: &[],
+                        verb: "GET",
+                        operator,
+                        verdicts: None,
+                        reader: None,
+                    },
                 )
             });
             transcript.write(object.urn.to_string(), serde_json::to_string(&views).unwrap());

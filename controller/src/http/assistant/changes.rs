@@ -46,7 +46,9 @@ impl InProcessClient {
             None => Plan::new(desired, urn, &name, existing.as_ref())?,
         };
         let Some(mut plan) = plan else { return Ok(summary) };
-        if let Some(body) = plan.put_body() {
+        let mut complete = plan.clone();
+        complete.keep_secrets(existing.as_ref());
+        if let Some(body) = complete.put_body() {
             summary += &warnings(&self.try_write(&plan.urn, body).await.map_err(refused)?);
         }
         if let Some(user_data) = plan.user_data_mut() {
@@ -75,7 +77,9 @@ impl InProcessClient {
             )?;
             planned.clone_from(text);
         }
-        plan.check(self.find(&plan.urn).await?.as_ref())?;
+        let existing = self.find(&plan.urn).await?;
+        plan.check(existing.as_ref())?;
+        plan.keep_secrets(existing.as_ref());
         self.redeem(TokenUse { id, expires_at: timestamp(expires_unix_s) }).await?;
         let (path, accepted) = (path_of(&plan.urn), plan.accepted_text(&full_name(&plan.urn)));
         let call = match &plan.step {

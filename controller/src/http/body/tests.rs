@@ -86,7 +86,7 @@ fn add_internal(value: &mut Value, added: &mut usize) {
 }
 
 #[test]
-fn unknown_fields_have_no_effect() {
+fn unknown_fields_have_no_effect_but_are_refused_in_rules() {
     for (urn, body) in samples() {
         let expected = parsed(&urn, &body).unwrap_or_else(|at| panic!("{urn}: {at:?}"));
         let mut more = body.clone();
@@ -104,7 +104,10 @@ fn unknown_fields_have_no_effect() {
                 members.insert(name.to_owned(), json!("h1"));
             }
         }
-        assert_eq!(parsed(&urn, &more), Ok(expected), "{urn}");
+        match urn.kind() {
+            Kind::SecurityGroup | Kind::SecurityGroupRule => assert!(parsed(&urn, &more).is_err(), "{urn}"),
+            _ => assert_eq!(parsed(&urn, &more), Ok(expected), "{urn}"),
+        }
     }
 }
 

@@ -83,6 +83,7 @@ async fn list_page(state: &State, page: &Page) -> Result<(Vec<String>, Option<St
         verb: "GET",
         operator: false,
         verdicts: None,
+        reader: None,
     };
     let deadline = Instant::now() + Duration::from_secs(60);
     let from = Urn::global(Kind::Tenant, "");
@@ -168,8 +169,14 @@ async fn sparse_search_waits_for_a_permit_with_a_timeout() {
     let state = tenants(0..SLICE_SIZE + 1, &[]);
     let lists = ListState::new(Arc::new(ViewCache::new()));
     let _searching = lists.searches.acquire().await.unwrap();
-    let show =
-        || ViewOptions { public_url: "", providers: &[], verb: "GET", operator: false, verdicts: None };
+    let show = || ViewOptions {
+        public_url: "",
+        providers: &[],
+        verb: "GET",
+        operator: false,
+        verdicts: None,
+        reader: None,
+    };
     let (from, sealer) = (Urn::global(Kind::Tenant, ""), sealer());
     let no_match = page(1, Some("rare"), None);
     let soon = Instant::now() + Duration::from_millis(20);
@@ -279,8 +286,14 @@ async fn page_cost_is_independent_of_collection_size() {
             ..requested.clone()
         };
         let lists = ListState::new(Arc::new(ViewCache::new()));
-        let show =
-            || ViewOptions { public_url: "", providers: &[], verb: "GET", operator: false, verdicts: None };
+        let show = || ViewOptions {
+            public_url: "",
+            providers: &[],
+            verb: "GET",
+            operator: false,
+            verdicts: None,
+            reader: None,
+        };
         let soon = Instant::now() + Duration::from_secs(60);
         let text = lists.list(state, &all(&from, &page), &show, &sealer(), soon).await.unwrap().bytes();
         // Each item's number appears unpadded in a label.

@@ -6,8 +6,14 @@ use uuid::Uuid;
 
 use super::*;
 
-const SHOW: ViewOptions<'_> =
-    ViewOptions { public_url: "http://api", providers: &[], verb: "GET", operator: false, verdicts: None };
+const SHOW: ViewOptions<'_> = ViewOptions {
+    public_url: "http://api",
+    providers: &[],
+    verb: "GET",
+    operator: false,
+    verdicts: None,
+    reader: None,
+};
 
 /// A founded State with the tenant `acme`.
 fn founded() -> State {

@@ -91,3 +91,22 @@ fn user_data_of_a_workflow_can_be_replaced() {
         assert_eq!(workflow_plan(action, &json!({}), None).user_data_mut(), None);
     }
 }
+
+#[test]
+fn assistant_neither_gets_nor_drops_a_secret() {
+    for (kind, secret) in [(Kind::Instance, "userData"), (Kind::NotificationChannel, "signingSecret")] {
+        let stored = json!({ "metadata": rempart_api::Metadata::default(), "spec": { secret: "canary" } });
+        assert_eq!(crate::for_language_model(stored.clone())["spec"], json!({}));
+        let view: ResourceView = serde_json::from_value(stored).unwrap();
+        let spec = if kind == Kind::Instance { json!({ "zone": "a" }) } else { json!({ "language": "fr" }) };
+        let request =
+            serde_json::from_value(json!({ "action": "write", "kind": "", "name": "", "spec": spec }))
+                .unwrap();
+        let (summary, plan) =
+            Plan::new(request, Urn::in_tenant(kind, "acme", "one"), "one", Some(&view)).unwrap();
+        let mut plan = plan.unwrap();
+        assert!(!json!(plan).to_string().contains("canary") && !summary.contains(secret), "{summary}");
+        plan.keep_secrets(Some(&view));
+        assert_eq!(plan.put_body().unwrap()["spec"][secret], "canary");
+    }
+}

@@ -21,12 +21,6 @@ pub(crate) trait SpecRules: FieldRules {
     /// Validates the spec's bounds, patterns and enumerations, and its zones against the region.
     fn check(&self, state: &State, faults: &mut Vec<FieldError>);
 
-    /// Returns the secret fields by name. `State` stores them sealed.
-    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)>;
-
-    /// Returns the spec without the secrets that even its readers must not see; `None` to show it whole.
-    fn redacted(&self) -> Option<Spec>;
-
     /// Returns the field `zone`, if the resource keeps that zone from being removed.
     fn zone(&self) -> Option<&str>;
 
@@ -132,15 +126,10 @@ impl<KindSpec> Admission<'_, KindSpec> {
     }
 }
 
-/// Implements the named hooks of [`SpecRules`] for a kind that has no use for them. `secrets` includes `redacted`.
+/// Implements the named hooks of [`SpecRules`] for a kind that has no use for them.
 macro_rules! without {
     ($($hook:ident),+) => { $(without!(@$hook);)+ };
     (@check) => { fn check(&self, _: &$crate::core::state::State, _: &mut Vec<$crate::core::refusal::FieldError>) {} };
-    (@secrets) => {
-        fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> { Vec::new() }
-        without!(@redacted);
-    };
-    (@redacted) => { fn redacted(&self) -> Option<$crate::core::spec::Spec> { None } };
     (@zone) => { fn zone(&self) -> Option<&str> { None } };
     (@admit) => {
         fn admit(

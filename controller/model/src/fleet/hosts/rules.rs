@@ -7,8 +7,8 @@ use crate::core::message::MessageIds;
 use crate::core::object::{CpuModel, Detail, Object};
 use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{
-    Admission, Admitted, Spec, SpecRules, StatusFields, check_range, check_same, check_text, check_zone,
-    secret, without,
+    Admission, Admitted, SpecRules, StatusFields, check_range, check_same, check_text, check_zone, secret,
+    without,
 };
 use crate::core::state::State;
 use crate::core::tx::Tx;
@@ -46,16 +46,6 @@ impl SpecRules for HostSpec {
 
     fn new_detail(&self) -> Detail {
         Detail::Host(Box::default())
-    }
-
-    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
-        self.bmc_password.as_mut().map(|text| ("bmcPassword", text)).into_iter().collect()
-    }
-
-    fn redacted(&self) -> Option<Spec> {
-        let mut shown = self.bmc_password.is_some().then(|| self.clone())?;
-        shown.bmc_password = None;
-        Some(shown.into())
     }
 
     fn zone(&self) -> Option<&str> {

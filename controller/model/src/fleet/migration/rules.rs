@@ -10,7 +10,7 @@ use crate::core::state::State;
 use crate::core::tx::Tx;
 
 impl SpecRules for MigrationSpec {
-    without!(secrets, zone, usage, meters, status, explain, dependents);
+    without!(zone, usage, meters, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if !(1..=512).contains(&self.resource.len()) {

@@ -9,7 +9,7 @@ use crate::core::object::{Detail, Meters, Object};
 use crate::core::ownership::Part;
 use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::{
-    Admission, Admitted, Spec, SpecRules, StatusFields, check_count, check_digest, check_range, check_text,
+    Admission, Admitted, SpecRules, StatusFields, check_count, check_digest, check_range, check_text,
     check_zone, without,
 };
 use crate::core::state::State;
@@ -42,22 +42,12 @@ impl SpecRules for ModelEndpointSpec {
         check_tls(faults, self);
     }
 
-    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
-        self.private_key.iter_mut().map(|key| ("privateKey", &mut key.0)).collect()
-    }
-
     fn meters(&self, _state: &State, _object: &Object) -> Option<Meters> {
         Some(Meters::default())
     }
 
     fn parts(&self, state: &State, owner: &Object) -> Option<Vec<Part>> {
         Some(super::parts::parts(state, owner, self))
-    }
-
-    fn redacted(&self) -> Option<Spec> {
-        let mut shown = self.private_key.is_some().then(|| self.clone())?;
-        shown.private_key = None;
-        Some(shown.into())
     }
 
     fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {

@@ -28,7 +28,7 @@ const MAX_PROXIES_PER_TENANT: usize = 100;
 const MAX_CERTIFICATES_PER_TENANT: usize = 200;
 
 impl SpecRules for LoadBalancerSpec {
-    without!(secrets, zone, usage);
+    without!(zone, usage);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/frontends", self.frontends.len(), 1, MAX_FRONTENDS);

@@ -10,9 +10,7 @@ use crate::core::message::Message;
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::secret::check_stored;
-use crate::core::spec::{
-    Admission, Admitted, Spec, SpecRules, StatusFields, check_count, check_text, without,
-};
+use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, check_count, check_text, without};
 use crate::core::state::State;
 use crate::core::tx::{ObjectChange, Tx};
 
@@ -59,16 +57,6 @@ impl SpecRules for CertificateSpec {
             );
             faults.add("/spec/certificate", why);
         }
-    }
-
-    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
-        self.private_key.iter_mut().map(|key| ("privateKey", &mut key.0)).collect()
-    }
-
-    fn redacted(&self) -> Option<Spec> {
-        let mut shown = self.private_key.is_some().then(|| self.clone())?;
-        shown.private_key = None;
-        Some(shown.into())
     }
 
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {

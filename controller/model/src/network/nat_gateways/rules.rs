@@ -14,7 +14,7 @@ use crate::core::state::State;
 use crate::core::tx::{ObjectChange, Tx};
 
 impl SpecRules for NatGatewaySpec {
-    without!(secrets, usage);
+    without!(usage);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_zone(state, faults, "/spec/zone", &self.zone);

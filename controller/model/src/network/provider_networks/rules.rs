@@ -27,7 +27,7 @@ const MAX_GRANTS: usize = 256;
 const MAX_RANGES: usize = 256;
 
 impl SpecRules for ProviderNetworkSpec {
-    without!(secrets, usage, meters);
+    without!(usage, meters);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_interfaces(self, faults);

@@ -17,12 +17,13 @@ use crate::core::spec::{
 use crate::core::state::State;
 use crate::core::state::usage::UsageSums;
 use crate::core::tx::{ObjectChange, Tx};
+use crate::core::version::ClusterVersion;
 use crate::storage::object_storage::{backup_destinations_affected_by, explain_shared_ceph};
 
 impl SpecRules for BackupTargetSpec {
-    without!(redacted, zone, usage, meters, status);
+    without!(zone, usage, meters, status);
 
-    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+    fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_text(faults, "/spec/place", &self.place, 255);
         let is_bucket = self.place.starts_with("s3://");
         if !is_bucket && !self.place.starts_with('/') {
@@ -66,9 +67,10 @@ impl SpecRules for BackupTargetSpec {
             "backup.access-key-incomplete",
             "is required: a bucket needs both an access key ID and a secret access key, and hosts use no other credentials"
         );
+        let may_keep_secret = is_bucket && state.core.version >= ClusterVersion::WITH_KEPT_SAFEGUARDS;
         for (pointer, is_set) in [
             ("/spec/accessKeyId", self.access_key_id.is_some()),
-            ("/spec/secretAccessKey", self.secret_access_key.is_some()),
+            ("/spec/secretAccessKey", self.secret_access_key.is_some() || may_keep_secret),
         ] {
             match (is_bucket, is_set) {
                 (true, false) => faults.add(pointer, &missing),
@@ -81,11 +83,11 @@ impl SpecRules for BackupTargetSpec {
         }
     }
 
-    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
-        self.secret_access_key.as_mut().map(|text| ("secretAccessKey", text)).into_iter().collect()
-    }
-
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        if self.access_key_id.is_some() && self.secret_access_key.is_none() {
+            let secret_access_key = stored_secret(put.old.map(|old| &old.secret_access_key))?;
+            object.spec = Self { secret_access_key, ..self.clone() }.into();
+        }
         tx.request_probe(&mut object);
         Ok(put.activate(tx, object))
     }
@@ -97,6 +99,12 @@ impl SpecRules for BackupTargetSpec {
     fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {
         backup_destinations_affected_by(state, change, Kind::BackupTarget)
     }
+}
+
+/// Returns the secret key for a PUT that omits it, as views do. `old` is that of the existing resource.
+fn stored_secret(old: Option<&Option<Box<str>>>) -> Result<Option<Box<str>>, Refusal> {
+    let why = message!("backup.bucket-field-required", "is required for a new bucket");
+    old.cloned().ok_or_else(|| Refusal::invalid(vec![FieldError::new("/spec/secretAccessKey", why)]))
 }
 
 /// Returns whether `BUCKET/PREFIX` begins with a valid S3 bucket name.
@@ -119,26 +127,10 @@ impl SpecRules for BackupBucketSpec {
         target.check(state, faults);
     }
 
-    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
-        self.secret_access_key.as_mut().map(|text| ("secretAccessKey", text)).into_iter().collect()
-    }
-
-    fn redacted(&self) -> Option<Spec> {
-        // Read access to a workspace must not give write access to its bucket.
-        let mut shown = self.secret_access_key.is_some().then(|| self.clone())?;
-        shown.secret_access_key = None;
-        Some(shown.into())
-    }
-
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
-        // Views never show the secret, so an update may omit it.
         if self.secret_access_key.is_none() {
-            let missing = FieldError::new(
-                "/spec/secretAccessKey",
-                message!("backup.bucket-field-required", "is required for a new bucket"),
-            );
-            let old = put.old.ok_or_else(|| Refusal::invalid(vec![missing]))?;
-            object.spec = Self { secret_access_key: old.secret_access_key.clone(), ..self.clone() }.into();
+            let secret_access_key = stored_secret(put.old.map(|old| &old.secret_access_key))?;
+            object.spec = Self { secret_access_key, ..self.clone() }.into();
         }
         tx.request_probe(&mut object);
         Ok(put.activate(tx, object))
@@ -163,7 +155,7 @@ fn check_one_destination(faults: &mut Vec<FieldError>, target: Option<&String>, 
 }
 
 impl SpecRules for BackupSpec {
-    without!(secrets, zone, status, explain, dependents);
+    without!(zone, status, explain, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         self.snapshot().check(state, faults);
@@ -267,7 +259,7 @@ fn check_calendar(spec: &ScheduleSpec, faults: &mut Vec<FieldError>) {
 }
 
 impl SpecRules for ScheduleSpec {
-    without!(secrets, zone, usage, meters);
+    without!(zone, usage, meters);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_one_destination(faults, self.target.as_ref(), self.bucket_ref.as_ref());

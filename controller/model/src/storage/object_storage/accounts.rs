@@ -20,7 +20,7 @@ fn is_unavailable(gateway: &Object) -> bool {
 }
 
 impl SpecRules for ObjectStorageAccountSpec {
-    without!(secrets, zone);
+    without!(zone);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/quotaGB", self.quota_gb.into(), 1, 1_000_000);

@@ -86,17 +86,6 @@ impl SpecRules for ObjectGatewaySpec {
         }
     }
 
-    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
-        self.secret_access_key.iter_mut().map(|text| ("secretAccessKey", text)).collect()
-    }
-
-    fn redacted(&self) -> Option<Spec> {
-        // This key can read the keys of every account, and operators have no permissions inside tenants.
-        let mut shown = self.clone();
-        shown.secret_access_key = None;
-        Some(shown.into())
-    }
-
     fn new_detail(&self) -> Detail {
         Detail::Gateway(Box::default())
     }

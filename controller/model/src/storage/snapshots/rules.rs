@@ -11,7 +11,7 @@ use crate::core::state::State;
 use crate::core::tx::Tx;
 
 impl SpecRules for SnapshotSpec {
-    without!(secrets, zone, usage, status, explain, dependents);
+    without!(zone, usage, status, explain, dependents);
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let why = match (&self.block_storage_ref, &self.instance_ref) {

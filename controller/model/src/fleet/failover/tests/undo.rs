@@ -48,6 +48,7 @@ impl World {
             verb: "GET",
             operator: false,
             verdicts: None,
+            reader: None,
         };
         json!(crate::view::view(&self.state, self.get(&volume(name)), show))["status"]["state"].take()
     }
