@@ -190,6 +190,8 @@ fn normalise(value: &Value) -> Value {
                     "status" if members.get("metadata").is_some_and(is_object_storage) => {
                         value["state"].clone()
                     }
+                    // The leader also looks for alerts in the background, such as an exceeded budget.
+                    "notifications" => json!("its notifications"),
                     "macAddress" => json!("a MAC address"),
                     "serial" => json!("a serial"),
                     _ => normalise(value),
