@@ -187,11 +187,10 @@ fn normalise(value: &Value) -> Value {
                 let normalised = match key.as_str() {
                     _ if moment => json!("a moment"),
                     // The keys are random, and the leader finds the gateway unavailable at some time in the background.
-                    "status" if members.get("metadata").is_some_and(is_object_storage) => {
+                    // It also raises alerts, such as an exceeded budget, and fails to deliver them.
+                    "status" if members.get("metadata").is_some_and(changes_by_itself) => {
                         value["state"].clone()
                     }
-                    // The leader also looks for alerts in the background, such as an exceeded budget.
-                    "notifications" => json!("its notifications"),
                     "macAddress" => json!("a MAC address"),
                     "serial" => json!("a serial"),
                     _ => normalise(value),
@@ -204,8 +203,10 @@ fn normalise(value: &Value) -> Value {
     }
 }
 
-fn is_object_storage(metadata: &Value) -> bool {
-    [Kind::ObjectGateway, Kind::ObjectStorageAccount].iter().any(|kind| metadata["kind"] == kind.info().name)
+fn changes_by_itself(metadata: &Value) -> bool {
+    [Kind::ObjectGateway, Kind::ObjectStorageAccount, Kind::NotificationChannel]
+        .iter()
+        .any(|kind| metadata["kind"] == kind.info().name)
 }
 
 /// Masks the name of the role assignment created with a workspace, which depends on the workspace's incarnation.
