@@ -16,7 +16,7 @@ use rempart_agent::desired::network::DesiredNetwork;
 use rempart_agent::desired::wire::Desired;
 use rempart_agent::desired::{
     Blob, CopySource, Digest, Disk, Hardware, ImageFormat, Instance, Nic, Power, Presence, Restore, Seed,
-    Snapshot, Stamp, Volume, VolumeLimits, VolumePool,
+    Snapshot, Stamp, Upload, Volume, VolumeLimits, VolumePool,
 };
 use rempart_agent::disk::fetch::ImageSource;
 use rempart_agent::disk::image::ImageStore;
@@ -59,7 +59,7 @@ const END_AFTER: &str = "CRASH_END_AFTER";
 const CONTROLLER: &str = "CRASH_CONTROLLER";
 
 /// The desired changes, in order.
-const STAGES: [Phase; 20] = [
+const STAGES: [Phase; 22] = [
     Phase::Create,
     Phase::GrowRunning,
     Phase::Limit,
@@ -74,6 +74,8 @@ const STAGES: [Phase; 20] = [
     Phase::Restore,
     Phase::DropSnapshot,
     Phase::GrowOff,
+    Phase::Verify,
+    Phase::Verified,
     Phase::Upload,
     Phase::Capture,
     Phase::Captured,
@@ -104,6 +106,9 @@ enum Phase {
     Restore,
     DropSnapshot,
     GrowOff,
+    /// Compares the blank volume with the checksum of a streamed upload of zeros.
+    Verify,
+    Verified,
     /// Attaches an encrypted volume created from an upload in a LUKS container.
     Upload,
     Capture,
@@ -340,6 +345,8 @@ impl DesiredGuest {
             Phase::Detach => _ = self.disks().remove(2),
             Phase::Stop => self.instance.power = Power { on: false, generation: 2, restart: false },
             Phase::GrowOff => self.volumes[0].size_bytes *= 2,
+            Phase::Verify => self.volumes[1].upload = Some(Upload::Verifying("0".repeat(32))),
+            Phase::Verified => self.volumes[1].upload = Some(Upload::Complete("0".repeat(32))),
             Phase::Upload => {
                 self.volumes.push(Volume {
                     uid: Uuid::now_v7(),
