@@ -12,6 +12,7 @@ use crate::disk::tool_image::ToolImage;
 const SNAPSHOT: &str = "base";
 /// The attribute that names a volume's base image. It outlives the clone, so that an interrupted deletion still finds that image.
 const ATTRIBUTE: &str = "base";
+const MAX_CLONE_ATTEMPTS: u32 = 5;
 
 impl RbdVolume {
     /// Returns the name that a base image has while this volume's host uploads or removes it.
@@ -24,13 +25,20 @@ impl RbdVolume {
         let name = format!("base-{}.{}", base.blob.sha256, base.blob.format.name());
         self.pool.set_attribute(&self.attributes_object(), ATTRIBUTE, Some(&name))?;
         let shared = RbdImage { pool: &self.pool, name };
-        if shared.info()?.is_none() {
-            self.remove_base_image_remains()?;
-            self.upload_base_image(base, &shared).and(self.remove_base_image_remains())?;
-        }
-        // Format 2 needs no protected snapshots.
         let parent = format!("{}@{SNAPSHOT}", shared.name);
-        Ok(clone.rbd(&["clone", FEATURES, "--rbd-default-clone-format=2", &parent, &clone.name])?)
+        let mut attempts = 1;
+        loop {
+            if shared.info()?.is_none() {
+                self.remove_base_image_remains()?;
+                self.upload_base_image(base, &shared).and(self.remove_base_image_remains())?;
+            }
+            // Format 2 needs no protected snapshots.
+            match clone.rbd(&["clone", FEATURES, "--rbd-default-clone-format=2", &parent, &clone.name]) {
+                // The deletion of its last other clone has removed the base image since the check.
+                Err(error) if error.is_not_found() && attempts < MAX_CLONE_ATTEMPTS => attempts += 1,
+                outcome => return Ok(outcome?),
+            }
+        }
     }
 
     fn upload_base_image(&self, base: &BaseImage, shared: &RbdImage<'_>) -> Result<(), DiskError> {
