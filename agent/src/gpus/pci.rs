@@ -163,6 +163,11 @@ impl PciBus {
     /// QEMU also resets its devices, but ignores a failure, and libvirt leaves the reset of VFIO devices to QEMU.
     pub(super) fn reset(&self, gpu: &GuestGpu) -> Result<(), ResetError> {
         let _exclusive = self.open_groups(gpu)?;
+        if let Some(first) = gpu.functions.first()
+            && !self.disable_weak_reset(*first).map_err(ResetError::Problem)?
+        {
+            return self.reset_bus(gpu, *first).map_err(ResetError::Problem);
+        }
         for function in &gpu.functions {
             let Err(error) = self.reset_through(*function, "reset") else { continue };
             let is_unsupported =
@@ -177,6 +182,20 @@ impl PciBus {
             }
         }
         Ok(())
+    }
+
+    /// Keeps the kernel from resetting a function by a change of its power state, which need not clear the card, and which the kernel
+    /// prefers to a bus reset. Returns false if the function has no other method.
+    fn disable_weak_reset(&self, function: PciFunction) -> Result<bool, GpuProblem> {
+        let mut methods = self.facts(function).reset_methods;
+        let Some(position) = methods.iter().position(|method| method == "pm") else { return Ok(true) };
+        methods.remove(position);
+        if methods.is_empty() {
+            return Ok(false);
+        }
+        std::fs::write(self.directory(function).join("reset_method"), methods.join(" "))
+            .map_err(|error| GpuProblem::ResetFailed(function, error.to_string()))?;
+        Ok(true)
     }
 
     /// Resets all functions of a card through its bridge, which Linux offers from 6.13 on. The card must be alone behind that bridge.

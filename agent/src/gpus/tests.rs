@@ -246,6 +246,20 @@ fn device_that_is_not_the_configured_card_is_never_reset() {
 }
 
 #[test]
+fn power_management_never_counts_as_a_reset() {
+    for (methods, left, is_reset) in
+        [("pm bus\n", "bus", true), ("flr pm\n", "flr", true), ("pm\n", "pm\n", false)]
+    {
+        let host = Host::new();
+        host.add("01:00.0", Some(1), VFIO).write("01:00.0", "reset_method", methods);
+        let gpus = host.offer(&["l4=01:00.0"]);
+        assert_eq!(host.take_reset("01:00.0"), is_reset, "{methods}");
+        assert_eq!(gpus.report()[0].problem.is_empty(), is_reset, "{methods}");
+        assert_eq!(fs::read_to_string(host.path("01:00.0", "reset_method")).unwrap(), left);
+    }
+}
+
+#[test]
 fn bus_is_reset_only_if_the_card_is_alone_on_it() {
     let host = Host::new();
     host.add("01:00.0", Some(1), VFIO).add("01:00.1", Some(1), VFIO);
