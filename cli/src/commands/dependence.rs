@@ -122,6 +122,9 @@ struct ReportOptions {
     /// Add up all files, even those that appear to overlap
     #[arg(long)]
     allow_overlap: bool,
+    /// Count rows that may be totals, income or repetitions
+    #[arg(long)]
+    count_doubtful_rows: bool,
     /// Name of your organisation, for the first page
     #[arg(long, alias = "organization", value_name = "NAME")]
     organisation: Option<String>,
@@ -241,8 +244,10 @@ async fn execute(arguments: Dependence, language: Language, screen: &Screen) -> 
                 .transpose()
                 .map_err(|problem| failure(&problem, language))?;
             let report = run_blocking(screen, language, move || {
+                let counts_doubtful_rows = asked.count_doubtful_rows;
                 let question = asked.question(files)?;
                 let report = report(&question)?;
+                report.check_doubts(counts_doubtful_rows)?;
                 terraform.map(|at| translate(&question.files, &at)).transpose()?;
                 Ok(report)
             });

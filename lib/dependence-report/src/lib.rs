@@ -8,6 +8,7 @@ mod breakdown;
 mod charge;
 pub mod classification;
 mod country;
+mod doubts;
 pub mod facts;
 mod hardware;
 mod labels;
