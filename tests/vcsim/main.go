@@ -157,6 +157,10 @@ func main() {
 	device := types.HttpNfcLeaseDeviceUrl{Key: "/vm/ParaVirtualSCSIController0:0", Url: "https://*/export/disk-0.vmdk"}
 	if isVCenter {
 		registry.Get(back.Reference()).(*simulator.DistributedVirtualPortgroup).Name = "Back%2fEnd"
+		// As after the import of a switch, the port group's key differs from its ID.
+		registry.Get(back.Reference()).(*simulator.DistributedVirtualPortgroup).Key = "dvportgroup-9000"
+		nic := object.VirtualDeviceList(state(web).Config.Hardware.Device).SelectByType((*types.VirtualEthernetCard)(nil))[0]
+		nic.GetVirtualDevice().Backing.(*types.VirtualEthernetCardDistributedVirtualPortBackingInfo).Port.PortgroupKey = "dvportgroup-9000"
 		registry.Get(datacenter.Reference()).(*simulator.Datacenter).Name = filepath.Base(dataCentrePath)
 		// Under this name, the server counts as the guest's ESXi host.
 		device.Url = strings.Replace(device.Url, "*", "localhost:"+server.URL.Port(), 1)

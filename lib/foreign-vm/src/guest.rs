@@ -150,6 +150,13 @@ pub struct Nic {
     pub is_disconnected: bool,
 }
 
+impl Nic {
+    /// Returns whether the name of its network ends in a VLAN ID, as in `vmbr0.20`.
+    pub fn is_in_vlan(&self) -> bool {
+        self.network.rsplit_once('.').is_some_and(|(_, id)| id.parse::<u16>().is_ok())
+    }
+}
+
 impl Guest {
     /// Makes the first disk in a boot order the boot disk.
     pub(crate) fn apply_boot_order<'a>(&mut self, labels: impl IntoIterator<Item = &'a str>) {

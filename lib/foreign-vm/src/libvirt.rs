@@ -167,14 +167,22 @@ fn add_firmware(guest: &mut Guest, os: &Element) {
     }
 }
 
+/// Returns the name of an interface's network, followed by its port group and its VLANs, such as `br0.20`.
+fn network_name(interface: &Element) -> String {
+    let sources = ["network", "bridge", "dev"].map(|attribute| interface.of_child("source", attribute));
+    let source = sources.into_iter().find(|name| !name.is_empty());
+    let tags = interface.all("vlan").flat_map(|vlan| vlan.all("tag")).map(|tag| tag.attribute("id"));
+    let parts = source.into_iter().chain([interface.of_child("source", "portgroup")]).chain(tags);
+    parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join(".")
+}
+
 fn add_nics(guest: &mut Guest, devices: &Element) {
     for (number, interface) in (1..).zip(devices.all("interface")) {
-        let sources = ["network", "bridge", "dev"].map(|attribute| interface.of_child("source", attribute));
         let nic = Nic {
             label: format!("nic{number}"),
             model: interface.of_child("model", "type").to_owned(),
             mac: None,
-            network: sources.into_iter().find(|name| !name.is_empty()).unwrap_or_default().to_owned(),
+            network: network_name(interface),
             is_disconnected: interface.of_child("link", "state") == "down",
         };
         guest.add_nic(nic, interface.of_child("mac", "address"));

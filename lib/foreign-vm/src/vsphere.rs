@@ -62,11 +62,13 @@ struct Translation {
     nics: usize,
 }
 
-/// Returns the guest with a `config`, and the places of its disks by their labels. `networks` has the names of port groups by their ids.
-pub fn parse(
-    config: &Element,
-    networks: &BTreeMap<String, String>,
-) -> Result<(Guest, BTreeMap<String, DiskLocation>)> {
+/// The names of distributed port groups, by the UUID of their switch and their key. The UUID is empty if the switch is not visible.
+///
+/// A key differs from the port group's managed object ID after its switch has been imported from another vCenter.
+pub type PortGroupNames = BTreeMap<(String, String), String>;
+
+/// Returns the guest with a `config`, and the places of its disks by their labels.
+pub fn parse(config: &Element, networks: &PortGroupNames) -> Result<(Guest, BTreeMap<String, DiskLocation>)> {
     let hardware = config.child("hardware").ok_or("its configuration has no hardware")?;
     let boot = config.child("bootOptions").cloned().unwrap_or_default();
     let mut found = Translation::default();
@@ -129,7 +131,7 @@ impl Translation {
         &mut self,
         device: &Element,
         controller: Option<&Element>,
-        networks: &BTreeMap<String, String>,
+        networks: &PortGroupNames,
     ) -> Result<()> {
         let (kind, key) = (device.attribute("type"), device.text_of("key"));
         match DEVICES.iter().find(|(known, _)| *known == kind) {
@@ -187,10 +189,13 @@ impl Translation {
         Ok(())
     }
 
-    fn add_nic(&mut self, device: &Element, networks: &BTreeMap<String, String>) {
+    fn add_nic(&mut self, device: &Element, networks: &PortGroupNames) {
         let backing = device.child("backing").cloned().unwrap_or_default();
-        let port_group = backing.child("port").map_or("", |port| port.text_of("portgroupKey"));
-        let named = networks.get(port_group).map_or(port_group, String::as_str);
+        let port = backing.child("port").cloned().unwrap_or_default();
+        let key = port.text_of("portgroupKey");
+        let in_switch = |switch: &str| networks.get(&(switch.to_owned(), key.to_owned()));
+        let named =
+            in_switch(port.text_of("switchUuid")).or_else(|| in_switch("")).map_or(key, String::as_str);
         let network = [backing.text_of("deviceName"), named, backing.text_of("opaqueNetworkId")].concat();
         for (setting, value) in [
             ("present", "true"),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use rempart_foreign_vm::Guest;
-use rempart_foreign_vm::vsphere::{self, DiskLocation};
+use rempart_foreign_vm::vsphere::{self, DiskLocation, PortGroupNames};
 
 use crate::soap::{Properties, text};
 use crate::{Error, Result, Server};
@@ -42,12 +42,9 @@ pub struct ServerDisk {
 impl Server {
     /// Returns all guests that the account may see, in the order of their names.
     pub async fn guests(&self) -> Result<Vec<ServerGuest>> {
-        let (data_centres, mut networks, mut guests) =
-            (self.data_centres().await?, BTreeMap::new(), Vec::new());
-        self.each("Network", &["name"], |id, own| {
-            _ = networks.insert(id.to_owned(), text(&own, "name").to_owned())
-        })
-        .await?;
+        let data_centres = self.data_centres().await?;
+        let networks = self.port_groups().await?;
+        let mut guests = Vec::new();
         let paths = ["name", "config", "runtime.powerState", "runtime.connectionState", "guest.net"];
         self.each("VirtualMachine", &paths, |id, own| guests.push(guest(id, &own, &networks, &data_centres)))
             .await?;
@@ -55,6 +52,24 @@ impl Server {
             (&one.guest.name, &one.guest.id).cmp(&(&other.guest.name, &other.guest.id))
         });
         Ok(guests)
+    }
+
+    async fn port_groups(&self) -> Result<PortGroupNames> {
+        const SWITCH: &str = "config.distributedVirtualSwitch";
+        let mut switches = BTreeMap::new();
+        let add_switch =
+            |id: &str, own: Properties| _ = switches.insert(id.to_owned(), text(&own, "uuid").to_owned());
+        self.each("DistributedVirtualSwitch", &["uuid"], add_switch).await?;
+        let mut names = PortGroupNames::new();
+        let add_group = |_: &str, own: Properties| {
+            let switch = switches.get(text(&own, SWITCH)).cloned().unwrap_or_default();
+            let key = text(&own, "key");
+            // Groups of invisible switches can share a key, and neither name is then known to be right.
+            let entry = names.entry((switch, key.to_owned())).and_modify(|name| key.clone_into(name));
+            entry.or_insert_with(|| text(&own, "name").to_owned());
+        };
+        self.each("DistributedVirtualPortgroup", &["key", "name", SWITCH], add_group).await?;
+        Ok(names)
     }
 
     /// Returns the path of the data centre of each datastore.
@@ -92,7 +107,7 @@ impl Server {
 fn guest(
     id: &str,
     own: &Properties,
-    networks: &BTreeMap<String, String>,
+    networks: &PortGroupNames,
     data_centres: &BTreeMap<String, String>,
 ) -> ServerGuest {
     let config = own.get("config");

@@ -58,16 +58,24 @@ async fn vmware_guest_keeps_its_disks_and_its_identity() {
         ),
     );
     rempart(&fixture, "create network back");
-    let plan = rempart(&fixture, "import web.vmx --map-network Back=back");
+    for line in ["import web.vmx -w w", "import web.vmx -w w --map-network Back=back"] {
+        let refused = tenant_command(&fixture.cluster, home, line).output().expect("it runs");
+        assert!(String::from_utf8_lossy(&refused.stderr).contains("needs --map-network"), "{refused:?}");
+    }
+    let plan = rempart(
+        &fixture,
+        "import web.vmx --map-network Back=back --map-network ethernet0=default --map-network Unused=back",
+    );
     assert!(
         plan.contains("profile compatible") && plan.contains("the NIC model vmxnet3 of ethernet0"),
         "{plan}"
     );
-    let twin = tenant_command(&fixture.cluster, home, "import web.vmx --name twin --dry-run -w w")
-        .output()
-        .expect("it runs");
+    let twin =
+        tenant_command(&fixture.cluster, home, "import web.vmx --name twin --network default --dry-run -w w")
+            .output()
+            .expect("it runs");
     assert!(String::from_utf8_lossy(&twin.stderr).contains("--new-identity"), "{twin:?}");
-    rempart(&fixture, "import web.vmx --name twin --new-identity --dry-run");
+    rempart(&fixture, "import web.vmx --name twin --network default --new-identity --dry-run");
 
     // A client that knows nothing of the SMBIOS UUID does not remove it.
     let mut spec = fixture.alice.get(&instance("web")).await.expect("imported").spec;

@@ -23,6 +23,7 @@ use source::Source;
 pub(crate) use source::appliance_notes;
 
 mod backup;
+mod blockers;
 mod blocks;
 mod disk;
 mod files;
@@ -62,6 +63,12 @@ pub(super) async fn run(session: &Session<'_>, import: &Import) -> Result<Option
     let options = &import.guests;
     let source = Source::open(&import.from, options.deployment_option.as_deref()).await?;
     let guests = options.adjust_all(&source, options.choose(&source)?)?;
+    if session.settings.network.is_some() {
+        // One mapping can serve the files of a whole site. Here, though, a misspelt one would leave its NICs in --network.
+        options.check_mappings(&source)?;
+    } else if !options.fit_default_network(&guests) {
+        blockers::check(&guests, |guest| blockers::unmapped_networks(session, options, guest))?;
+    }
     import_guests(&Context::fetch(session, &source, options).await?, import, guests).await.map(Some)
 }
 

@@ -57,3 +57,13 @@ fn invalid_domain_reports_the_cause() {
         assert!(refusal(xml).contains(word), "{xml}: {}", refusal(xml));
     }
 }
+
+#[test]
+fn vlans_and_port_groups_are_separate_networks() {
+    let interfaces = "<interface><source bridge='br0'/><vlan><tag id='20'/></vlan></interface>
+        <interface><source bridge='br0'/><vlan><tag id='30'/></vlan></interface>
+        <interface><source network='ovs' portgroup='dmz'/></interface>";
+    let nics = guest(&DOMAIN.replace("<interface type='bridge'/>", interfaces)).nics;
+    let networks = Vec::from_iter(nics.iter().map(|nic| (&*nic.network, nic.is_in_vlan())));
+    assert_eq!(networks, [("lan", false), ("br0.20", true), ("br0.30", true), ("ovs.dmz", false)]);
+}

@@ -45,7 +45,11 @@ fn guest_follows_the_rules_of_its_vmx_file() {
         disk(2003, (1000, 3), "RawDiskMappingVer1", ""),
         disk(2016, (1001, 0), "FlatVer2", ""),
         device("VirtualCdrom", 16000, "<controllerKey>15000</controllerKey><unitNumber>0</unitNumber>"),
-        nic("VirtualVmxnet3", 4001, "<port><portgroupKey>dvportgroup-7</portgroupKey></port>"),
+        nic(
+            "VirtualVmxnet3",
+            4001,
+            "<port><switchUuid>50 0a</switchUuid><portgroupKey>dvportgroup-7</portgroupKey></port>",
+        ),
         nic("VirtualE1000e", 4000, "<deviceName>VM Network</deviceName>"),
         device("VirtualTPM", 11000, ""),
         device("VirtualPCIPassthrough", 13000, ""),
@@ -57,7 +61,9 @@ fn guest_follows_the_rules_of_its_vmx_file() {
         <bootOrder><deviceKey>2001</deviceKey></bootOrder></bootOptions></val>",
         devices.concat()
     );
-    let networks = [("dvportgroup-7".to_owned(), "10.0.0.0%2f24".to_owned())].into();
+    let networks = [("50 0a", "10.0.0.0%2f24"), ("50 0b", "DMZ"), ("", "hidden")]
+        .map(|(switch, name)| ((switch.to_owned(), "dvportgroup-7".to_owned()), name.to_owned()))
+        .into();
     let (guest, places) = parse(&Element::parse(&config).unwrap(), &networks).unwrap();
 
     assert_eq!((&*guest.name, guest.vcpus, guest.memory_mib), ("50% a|41", 4, 8192));

@@ -147,12 +147,23 @@ impl GuestOptions {
         guests.retain(|(name, guest)| {
             self.guest.is_empty() || self.guest.iter().any(|wanted| is_chosen(wanted, name, guest))
         });
-        // One mapping serves all imports from a source.
-        let nics = || all.iter().flat_map(|guest| &guest.nics);
+        Ok(guests)
+    }
+
+    /// Refuses a mapping that matches no NIC of any guest in the source.
+    pub(super) fn check_mappings(&self, source: &Source) -> Result<()> {
+        let nics = || source.definition.guests.iter().flat_map(|guest| &guest.nics);
         for (from, _) in &self.map_network {
             check_known("--map-network", from, nics().flat_map(|nic| [&nic.label, &nic.network]))?;
         }
-        Ok(guests)
+        Ok(())
+    }
+
+    /// Returns whether the NICs of these guests can join the default network, because nothing suggests that they are separate.
+    pub(super) fn fit_default_network(&self, guests: &[(String, Guest)]) -> bool {
+        let nics = || guests.iter().flat_map(|(_, guest)| &guest.nics);
+        let networks: BTreeSet<&String> = nics().map(|nic| &nic.network).collect();
+        self.map_network.is_empty() && networks.len() <= 1 && !nics().any(Nic::is_in_vlan)
     }
 
     /// Returns the guests and their names as the options change them.

@@ -10,9 +10,10 @@ use rempart_api::{Kind, Urn};
 use rempart_foreign_vm::{Definition, DefinitionFormat, Guest};
 use rempart_vsphere::{Error, SCHEME, Server, ServerAddress, ServerGuest};
 
+use super::blockers::{check, unmapped_networks};
 use super::files::FileSet;
 use super::source::Source;
-use super::{Context, GuestOptions, import_guests};
+use super::{Context, import_guests};
 use crate::commands::import::{Import, SOURCE_ANNOTATION, print_line};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::screen::sanitise;
@@ -110,6 +111,7 @@ async fn list_or_import(
 ) -> Result<Option<Vec<(Urn, bool)>>> {
     let (options, Some(inventory)) = (&import.guests, &source.server) else { return Ok(None) };
     let context = Context::fetch(session, source, options).await?;
+    options.check_mappings(source)?;
     let (mut guests, instances) = (options.choose(source)?, session.list(Kind::Instance, None).await?);
     // An earlier import may have chosen another name, or the guest may have been renamed since.
     let marked: BTreeMap<_, _> = instances
@@ -151,29 +153,6 @@ async fn list_or_import(
     let guests = options.adjust_all(source, guests)?;
     check(&guests, |guest| unmapped_networks(session, options, guest))?;
     import_guests(&context, import, guests).await.map(Some)
-}
-
-/// Fails with all the blockers of these guests, if they have any.
-fn check(guests: &[(String, Guest)], blockers: impl Fn(&Guest) -> Vec<String>) -> Result<()> {
-    let line = |guest: &Guest, why| sanitise(&format!("{:?} cannot be imported: {why}", guest.name));
-    let lines: Vec<_> = guests
-        .iter()
-        .flat_map(|(_, guest)| blockers(guest).into_iter().map(move |why| line(guest, why)))
-        .collect();
-    if lines.is_empty() { Ok(()) } else { Err(Failure::new(Exit::Refused, lines.join("\n"))) }
-}
-
-/// Names the port groups that have no network. A default would silently join the guests of separate networks.
-fn unmapped_networks(session: &Session<'_>, options: &GuestOptions, guest: &Guest) -> Vec<String> {
-    let unmapped = guest
-        .nics
-        .iter()
-        .filter(|nic| options.network_of(nic).or(session.settings.network.as_deref()).is_none());
-    let mut lines: Vec<_> = unmapped
-        .map(|nic| format!("the network {:?} needs --map-network or --network", nic.network))
-        .collect();
-    lines.dedup();
-    lines
 }
 
 impl Inventory {
