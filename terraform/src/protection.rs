@@ -18,7 +18,7 @@ pub const ATTRIBUTE: &str = "deletion_protection";
 /// Returns the attribute, if resources of this kind can be protected.
 pub fn attribute(kind: Kind) -> Option<Attribute> {
     let description = "Makes the server refuse to delete the resource, and fails any plan that would destroy or replace it. \
-        Defaults to `false`.";
+        If omitted, the present setting stays.";
     KINDS
         .contains(&kind)
         .then(|| Attribute::provider_only(ATTRIBUTE, Type::Bool, Presence::Defaulted, description))
@@ -47,8 +47,8 @@ pub fn omitted_value(before: &Value, config: &Object, is_new: bool) -> Value {
     match extension(config) {
         Value::Unknown => Value::Unknown,
         Value::Text(text) if text == ON => Value::Bool(true),
-        // The state of an earlier release has no value until it is refreshed.
-        _ if !is_new && *before == Value::Null => Value::Null,
+        // Only a configuration that says so removes protection, which someone may have set outside it.
+        Value::Null if !is_new => before.clone(),
         _ => Value::Bool(false),
     }
 }

@@ -213,6 +213,8 @@ async fn protection_fails_the_plan(instance: &mut ManagedInstance) {
     assert!(kept.is_some() && is_refusal(&refused), "{refused:?}");
 
     instance.apply(json!({ "extensions": null })).await;
+    assert!(is_protected(&instance.view().await.all_extensions()));
+    instance.apply(json!({ "deletion_protection": false })).await;
     assert!(!is_protected(&instance.view().await.extensions.unwrap_or_default()));
     assert_eq!(instance.provider.plan_to_delete(INSTANCE, &instance.state).await, []);
 }

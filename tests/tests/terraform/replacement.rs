@@ -110,7 +110,7 @@ async fn replacement_respects_protection_and_is_distinguished_from_a_duplicate()
     {
         cli.fails(line, "it has deletion protection");
     }
-    cli.edit("deletion_protection = true", "");
+    cli.edit("deletion_protection = true", "deletion_protection = false");
     let unprotected = cli.succeeds("apply -auto-approve");
     assert!(unprotected.contains("0 added, 1 changed, 0 destroyed"), "{unprotected}");
 
