@@ -17,7 +17,7 @@ settings:
   operators: operator
   log-format: json
 
-# A secret of type kubernetes.io/tls, to enable HTTPS.
+# A secret of type kubernetes.io/tls, with the certificate of the REST API. Without it, the cluster's CA issues one.
 tlsSecret: ""
 
 # Secrets whose keys become environment variables, and files in /run/rempart/files.

@@ -87,6 +87,8 @@ pub(crate) async fn serve(context: SessionContext, request: FencingRequest) -> R
                 pool.blocklist(&addresses).map_err(FencingError::Ceph)
             }
             (FencingAction::Unblock, Some(pool)) => unblock(&context, &pool, request.fence, &addresses),
+            (FencingAction::RemoveUser, Some(pool)) => Ok(pool.remove_user_of(&request.host)?),
+            (FencingAction::Revoke, Some(pool)) => Ok(pool.revoke(&request.host, &addresses)?),
             // The server was reinstalled without the storage pool.
             (FencingAction::Unblock, None) => Ok(()),
             _ => Err(FencingError::Unsupported),

@@ -30,7 +30,7 @@ pub struct BackupTargetSpec {
     /// Secret access key; stored encrypted and never returned. An update that omits it keeps the current one.
     #[secret(WriteOnly)]
     pub secret_access_key: Option<Box<str>>,
-    /// Allows the directory to be on the same disk as the volumes. For testing only: the backups are lost if that disk fails.
+    /// Allows the target to be on the same disk or Ceph cluster as the volumes. For testing only: one failure then loses both.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub same_disk: bool,
 }
@@ -55,19 +55,23 @@ pub struct BackupBucketSpec {
     /// Secret access key; stored encrypted and never returned. An update that omits it keeps the current one.
     #[secret(WriteOnly)]
     pub secret_access_key: Option<Box<str>>,
+    /// Allows the bucket to be in the same Ceph cluster as the volumes. One failure then loses both.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    #[schemars(extend("x-since" = 7))]
+    pub same_disk: bool,
 }
 
 impl BackupBucketSpec {
     /// Converts the bucket to the equivalent backup target.
     pub fn target(&self) -> BackupTargetSpec {
-        let Self { place, endpoint, region, access_key_id, secret_access_key } = self.clone();
+        let Self { place, endpoint, region, access_key_id, secret_access_key, same_disk } = self.clone();
         BackupTargetSpec {
             place,
             endpoint: Some(endpoint),
             region,
             access_key_id: Some(access_key_id),
             secret_access_key,
-            same_disk: false,
+            same_disk,
         }
     }
 }
@@ -88,7 +92,7 @@ pub struct BackupSpec {
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     #[schemars(extend("x-immutable" = true))]
     pub quiesce: bool,
-    /// Name of the operator's backup target; immutable. Defaults to the first in alphabetical order.
+    /// Name of the operator's backup target; immutable. Defaults to the first by name, preferably one without `sameDisk`.
     #[immutable]
     pub target: Option<String>,
     /// Your own bucket, to use instead of the operator's backup target; immutable.
@@ -139,7 +143,7 @@ pub struct ScheduleSpec {
     /// Flushes and freezes the file systems of running guests. Requires qemu-guest-agent.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub quiesce: bool,
-    /// Name of the operator's backup target. Defaults to the first in alphabetical order.
+    /// Name of the operator's backup target. Defaults to the first by name, preferably one without `sameDisk`.
     pub target: Option<String>,
     /// Your own bucket, to use instead of the operator's backup target.
     #[reference(BackupBucket, AtPut)]
@@ -274,7 +278,7 @@ pub struct BackupScheduleSpec {
     /// Flushes and freezes the file systems of running guests. Requires qemu-guest-agent.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub quiesce: bool,
-    /// Name of the operator's backup target. Defaults to the first in alphabetical order.
+    /// Name of the operator's backup target. Defaults to the first by name, preferably one without `sameDisk`.
     pub target: Option<String>,
     /// Your own bucket, to use instead of the operator's backup target.
     #[schemars(extend("x-reference" = ["backup-bucket"]))]

@@ -1,7 +1,7 @@
 //! A typed client for the REST API.
 //!
 //! The client never follows a redirect (the token is only for the configured server) and uses no proxy. It retries a call only if
-//! the call is idempotent and [`Client::patient`] has enabled retries.
+//! [`Client::patient`] has enabled retries, and the call is idempotent or has met the rate limit.
 //!
 //! Deliberately absent: finding tokens and server addresses. The caller supplies both.
 
@@ -42,8 +42,9 @@ mod watch;
 mod workflow;
 
 pub use download::Download;
-pub use error::ClientError;
+pub use error::{ClientError, SetupError};
 pub use list::{Deleted, Page};
+pub use servers::check_encrypted;
 pub use service_account::{SignerError, TokenSigner};
 pub use wait::{Goal, Obstacle, Progress, WaitError, WaitFailure};
 pub use watch::{Event, Watch};
@@ -56,6 +57,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum time spent retrying a server that does not respond at all.
 const CONNECT_RETRY_PERIOD: Duration = Duration::from_secs(2);
+
+/// Maximum time that one call waits for the rate limit.
+const RATE_LIMIT_PERIOD: Duration = Duration::from_secs(120);
 
 /// A client for one installation, authenticated as one subject. Cheap to clone.
 #[derive(Clone)]
@@ -100,20 +104,17 @@ impl Client {
     /// `base_url` may list several controllers, separated by commas: the client fails over to the next when one is unreachable.
     ///
     /// # Errors
-    /// When there are no CA certificates to verify HTTPS with.
-    pub fn new(base_url: &str, token: &str) -> Result<Client, reqwest::Error> {
+    /// See [`SetupError`].
+    pub fn new(base_url: &str, token: &str) -> Result<Client, SetupError> {
         Client::with_authority(base_url, token, None)
     }
 
     /// Creates a client for the installation at `base_url`. If `ca_pem` is given, HTTPS is verified against its CAs only.
     ///
     /// # Errors
-    /// When `ca_pem` is not a certificate, or there are no CA certificates to verify HTTPS with.
-    pub fn with_authority(
-        base_url: &str,
-        token: &str,
-        ca_pem: Option<&[u8]>,
-    ) -> Result<Client, reqwest::Error> {
+    /// See [`SetupError`].
+    pub fn with_authority(base_url: &str, token: &str, ca_pem: Option<&[u8]>) -> Result<Client, SetupError> {
+        check_encrypted(base_url)?;
         let mut builder = reqwest::Client::builder()
             .timeout(CALL_TIMEOUT)
             .connect_timeout(CONNECT_TIMEOUT)
@@ -144,7 +145,7 @@ impl Client {
     }
 
     /// Enables retries of idempotent calls: reads, deletions, creations, and PUTs without a version. A 503 is retried for
-    /// `patience`, an unresponsive server for at most two seconds.
+    /// `patience`, an unresponsive server for at most two seconds. Any call waits for the rate limit, for up to two minutes.
     #[must_use]
     pub fn patient(self, timeout: Duration) -> Client {
         Client { patience: timeout, ..self }
@@ -400,7 +401,7 @@ impl Client {
         request: reqwest::RequestBuilder,
         url: &str,
     ) -> Result<RawResponse, ClientError> {
-        let response = self.send_checked(request, url).await?;
+        let response = Box::pin(self.send_checked(request, url)).await?;
         let status = response.status().as_u16();
         let bytes =
             response.bytes().await.map_err(|error| ClientError::Transport { url: url.to_owned(), error })?;
@@ -412,16 +413,38 @@ impl Client {
         self.http.request(method, url)
     }
 
-    /// Sends `request` once. A successful response (including 101 Switching Protocols) is returned with its body unread.
+    /// Sends `request`, and repeats it only after the rate limit, which refuses a request before it has any effect. A successful
+    /// response (including 101 Switching Protocols) is returned with its body unread.
     pub(crate) async fn send_checked(
         &self,
-        request: reqwest::RequestBuilder,
+        mut request: reqwest::RequestBuilder,
+        url: &str,
+    ) -> Result<reqwest::Response, ClientError> {
+        let start = Instant::now();
+        loop {
+            let retry = if self.patience.is_zero() { None } else { request.try_clone() };
+            let response = self.servers.send(request).await;
+            let response = response
+                .map_err(|error| ClientError::Transport { url: self.servers.error_target(url), error })?;
+            let pause = retry_after(&response);
+            let error = match self.check_response(response, url).await {
+                Err(error) if error.is_rate_limit() => error,
+                outcome => return outcome,
+            };
+            request = match retry {
+                Some(retry) if pause < RATE_LIMIT_PERIOD.saturating_sub(start.elapsed()) => retry,
+                _ => return Err(error),
+            };
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    async fn check_response(
+        &self,
+        response: reqwest::Response,
         url: &str,
     ) -> Result<reqwest::Response, ClientError> {
         let transport = |error: reqwest::Error| ClientError::Transport { url: url.to_owned(), error };
-        let response = self.servers.send(request).await;
-        let response = response
-            .map_err(|error| ClientError::Transport { url: self.servers.error_target(url), error })?;
         self.note_cluster_version(response.headers());
         let status = response.status();
         if status.is_success() || status == reqwest::StatusCode::SWITCHING_PROTOCOLS {
@@ -442,6 +465,13 @@ impl Client {
             Err(_) => unexpected(status.as_u16(), url, &String::from_utf8_lossy(&bytes)),
         })
     }
+}
+
+/// Returns the pause that a response asks for, and at least a second.
+fn retry_after(response: &reqwest::Response) -> Duration {
+    let header = response.headers().get(reqwest::header::RETRY_AFTER);
+    let seconds = header.and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
+    Duration::from_secs(seconds.unwrap_or_default().max(1))
 }
 
 fn unexpected(status: u16, url: &str, body: &str) -> ClientError {

@@ -210,6 +210,9 @@ pub struct HostReport {
     /// The GPUs that the operator offers on the host.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub gpus: Vec<HostGpu>,
+    /// Whether the host's proxies can serve gRPC, which needs HAProxy 3.0.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub supports_grpc: bool,
 }
 
 /// A host's connectivity to other hosts and to the external network.

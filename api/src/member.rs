@@ -18,7 +18,7 @@ pub const MEMBERSHIPS: &str = "/session/memberships";
 /// Annotation of a role assignment with one subject: the display name under which the tenant knows that member.
 pub const DISPLAY_NAME: &str = "rempart.member.display-name";
 
-/// The role that lets members who are limited to workspaces use the tenant's images. The first such invitation creates it.
+/// The role with which the invitations of 0.5.0 let members use all of the tenant's images.
 pub const IMAGE_USER: &str = "image-user";
 
 /// A member of a tenant.
@@ -59,7 +59,10 @@ pub struct InviteMember {
     /// The existing workspaces in which the role applies. Without any, it applies to the whole tenant.
     #[serde(default)]
     pub workspaces: Vec<String>,
-    /// Whether to withhold the tenant's images from a person who is limited to workspaces. Otherwise they also get the role `image-user`.
+    /// The tenant's images that a person who is limited to workspaces may use; at most 256. Shared images are always usable.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub images: Vec<String>,
+    /// Whether to refuse an invitation that would grant any of the tenant's images.
     #[serde(default)]
     pub no_images: bool,
 }

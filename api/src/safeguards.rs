@@ -31,12 +31,18 @@ pub fn extensions(kind: Kind) -> &'static [&'static str] {
 fn field_groups(kind: Kind) -> &'static [&'static [&'static str]] {
     match kind {
         // The time zone decides which backup belongs to which day, week and month.
-        Kind::BackupSchedule => {
-            &[&["keep"], &["keepDaily"], &["keepWeekly"], &["keepMonthly"], &["timeZone"]]
-        }
+        Kind::BackupSchedule => &[
+            &["keep"],
+            &["keepDaily"],
+            &["keepWeekly"],
+            &["keepMonthly"],
+            &["timeZone"],
+            &["target"],
+            &["bucketRef"],
+        ],
         Kind::Budget => &[&["enforced"]],
         Kind::Host => &[&["cordoned"], &["bmcUrl", "bmcUsername", "bmcCertificateSha256"]],
-        Kind::Tenant => &[&["suspended"]],
+        Kind::Tenant => &[&["suspended"], &["quota"], &["extendedQuota"], &["subjects"]],
         _ => &[],
     }
 }
@@ -55,7 +61,9 @@ impl OmittedSafeguards {
     pub fn of(kind: Kind, body: &Value) -> OmittedSafeguards {
         let is_omitted = |section: &str, key: &str| body[section].get(key).is_none();
         let groups = field_groups(kind).iter().filter(|group| is_omitted("spec", group[0]));
-        let fields = groups.copied().flatten().filter(|field| is_omitted("spec", field));
+        let fields = groups.copied().flatten().filter(|field| {
+            is_omitted("spec", field) && !settings::is_superseded(kind, field, &body["spec"])
+        });
         let extensions = extensions(kind).iter().filter(|key| is_omitted("extensions", key));
         OmittedSafeguards {
             extensions: extensions.map(ToString::to_string).collect(),
@@ -85,4 +93,13 @@ impl ResourceView {
         }
         all
     }
+}
+
+#[test]
+fn a_schedule_keeps_its_destination_unless_it_names_another() {
+    let keeps_bucket = |spec: Value| {
+        let omitted = OmittedSafeguards::of(Kind::BackupSchedule, &serde_json::json!({ "spec": spec }));
+        omitted.fields.contains(&"bucketRef".to_owned())
+    };
+    assert!(keeps_bucket(serde_json::json!({})) && !keeps_bucket(serde_json::json!({ "target": "main" })));
 }

@@ -1,7 +1,7 @@
 //! Updates that keep the Rempart settings which they omit.
 //!
-//! A plain PUT replaces all but the [safeguards](crate::safeguards). With [`KEEP_OMITTED`] in its body, each *setting* that it omits keeps its value, and `null`
-//! clears one. A setting is anything that SECA does not define:
+//! A plain PUT replaces all but the [safeguards](crate::safeguards). With [`KEEP_OMITTED`] in its body, each *setting* that it omits
+//! keeps its value, and `null` clears one. A setting is anything that SECA does not define:
 //!
 //! - an extension or annotation whose key begins with `rempart.`;
 //! - an optional top-level field in the spec of one of Rempart's own kinds.
@@ -31,7 +31,8 @@ const ALTERNATIVES: [&[&str]; 2] =
 /// Returns whether an extension gives the source or identity with which a resource was created. Backups and exports record those in
 /// their own way, and copy every other extension, including later ones.
 pub fn is_creation_only(extension: &str) -> bool {
-    [snapshot::COPIED_FROM, backup::RESTORED_FROM, crate::tpm::TPM_STATE].contains(&extension)
+    [snapshot::COPIED_FROM, backup::RESTORED_FROM, crate::tpm::TPM_STATE, crate::storage::DECRYPT]
+        .contains(&extension)
         || portability::EXTENSIONS.contains(&extension)
 }
 

@@ -16,6 +16,10 @@ pub const BANDWIDTH: &str = "rempart.storage/bandwidth";
 /// and supplies ([`Unlock`]).
 pub const ENCRYPTION: &str = "rempart.storage/encryption";
 
+/// Extension of a new volume that is copied from a snapshot or restored from a backup. With `on`, it is encrypted only as its SKU says.
+/// Otherwise it also keeps the encryption of its source.
+pub const DECRYPT: &str = "rempart.storage/decrypt";
+
 /// Extension of a storage SKU: name of the storage pool for new volumes of this SKU.
 pub const POOL: &str = "rempart.storage/pool";
 

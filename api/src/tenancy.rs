@@ -29,7 +29,7 @@ pub struct TenantSpec {
     /// Stops the tenant's instances and lets only operators make changes. All resources are kept and remain readable.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub suspended: bool,
-    /// Quota across all workspaces. Unlisted items are unlimited.
+    /// Quota across all workspaces. Unlisted items are unlimited, except that a new tenant gets 20000 `resources`.
     #[serde(skip_serializing_if = "Quota::is_empty", default)]
     #[schemars(schema_with = "wire::quota_schema")]
     pub quota: Quota,

@@ -6,6 +6,9 @@ use serde_json::{Map, Value};
 
 use crate::Status;
 
+/// The label with the name of the Kubernetes cluster whose drivers created a resource.
+pub const KUBERNETES_CLUSTER_LABEL: &str = "kubernetes-cluster";
+
 /// A workspace has no settings. Whatever the client sends is stored and returned.
 #[field_rules]
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default, JsonSchema)]

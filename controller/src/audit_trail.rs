@@ -18,8 +18,8 @@ use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::service::{Fault, ServiceError};
-use crate::store::{AuditRow, AuditSearch, AuditSearchPage, Store, StoreError};
+use crate::service::ServiceError;
+use crate::store::{AuditRow, AuditSearch, AuditSearchPage, Store};
 pub use activity::ActivityCursor;
 pub use refusals::RefusalRecorder;
 pub use stream::{LogServer, LogServerUrl};
@@ -106,15 +106,8 @@ impl AuditTrail {
     }
 
     async fn search(&self, search: &AuditSearch) -> Result<AuditSearchPage, ServiceError> {
-        self.store.search_audit(search).await.map_err(fault)
+        self.store.search_audit(search).await.map_err(ServiceError::from)
     }
-}
-
-fn fault(error: StoreError) -> ServiceError {
-    ServiceError::Fault(match error {
-        StoreError::NotOpen => Fault::Behind,
-        other => Fault::Internal(other.to_string()),
-    })
 }
 
 /// Returns a row as its leaf of the Merkle tree, which is also its message to a log server. These bytes are frozen.

@@ -102,7 +102,7 @@ pub struct RunArgs {
     /// Listen address for peers and agents.
     #[arg(long, env = "REMPART_INTERNAL_LISTEN", default_value = "127.0.0.1:7080", value_parser = value::listen)]
     pub internal_listen: SocketAddr,
-    /// Base URL at which clients reach the REST API; defaults to http://HTTP_LISTEN.
+    /// Base URL at which clients reach the REST API; defaults to that of http-listen.
     #[arg(long, env = "REMPART_PUBLIC_URL")]
     pub public_url: Option<String>,
     /// External Postgres database to use instead of the private one: postgres://USER:PASSWORD@HOST:PORT/DATABASE. Each controller
@@ -122,7 +122,8 @@ pub struct RunArgs {
     /// HTTP status codes for rejected requests: those that the released SECA client expects, or those of the specification.
     #[arg(long, env = "REMPART_STATUS_TABLE", value_enum, default_value_t)]
     pub status_table: StatusTable,
-    /// Maximum number of concurrent connections to the REST API; further connections are closed immediately.
+    /// Maximum number of concurrent connections to the REST API; further connections are closed immediately. One tenant can keep a
+    /// quarter of them busy, and an eighth is reserved for operators.
     #[arg(
         long,
         env = "REMPART_HTTP_CONNECTIONS",
@@ -130,7 +131,8 @@ pub struct RunArgs {
         value_parser = value::number::<u32>(16..=100_000)
     )]
     pub http_connections: u32,
-    /// Rate limit per caller and controller, in requests per second, with bursts of twice that; 0 disables the limit.
+    /// Rate limit per caller and controller, in requests per second, with bursts of twice that; 0 disables the limit. The callers of a
+    /// tenant together get five times that.
     #[arg(long, env = "REMPART_REQUESTS_PER_SECOND", default_value_t = 200)]
     pub requests_per_second: u32,
     /// Listen address of the REST API for operators only. When set, no caller has operator permissions on http-listen.
@@ -298,6 +300,31 @@ impl RunArgs {
         Ok(members)
     }
 
+    /// Returns the names for which the controller issues the certificate of its REST API. There are none if it has been given a
+    /// certificate, or serves plain HTTP.
+    #[must_use]
+    pub fn issued_tls_names(&self) -> Vec<String> {
+        let tls = &self.certificates;
+        let listeners = [Some(self.http_listen), self.operator_listen]
+            .into_iter()
+            .flatten()
+            .map(|listener| listener.ip());
+        let is_exposed = listeners.clone().any(|address| !address.to_canonical().is_loopback());
+        if !is_exposed || tls.http_plain || tls.http_tls_cert.is_some() || !tls.http_tls_names.is_empty() {
+            return tls.http_tls_names.clone();
+        }
+        let mut names = BTreeSet::from(["localhost".to_owned(), "127.0.0.1".to_owned()]);
+        names
+            .extend(listeners.filter(|address| !address.is_unspecified()).map(|address| address.to_string()));
+        let own_peer = self.peers.iter().find(|(id, _)| *id == self.replica_id);
+        let urls = own_peer
+            .map(|(_, address)| format!("https://{address}"))
+            .into_iter()
+            .chain(self.public_url.clone());
+        names.extend(urls.filter_map(|url| host_of(&url).map(str::to_owned)));
+        names.into_iter().collect()
+    }
+
     /// Checks for settings that would prevent the controller from ever starting.
     ///
     /// # Errors
@@ -395,83 +422,15 @@ fn parse_peer(text: &str) -> Result<(u64, String), String> {
     Ok((id.trim().parse().map_err(|_| bad(": the ID must be a number"))?, address))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn run(peers: &str) -> Result<BTreeMap<u64, String>, String> {
-        let arguments = [
-            "rempart-controller",
-            "run",
-            "--cluster-dir",
-            "/c",
-            "--replica-id",
-            "1",
-            "--data-dir",
-            "/d",
-            "--peers",
-            peers,
-        ];
-        match Cli::try_parse_from(arguments).map_err(|error| error.to_string())?.command {
-            Command::Run(run) => run.members(),
-            _ => unreachable!(),
-        }
+/// The host in a URL: `cloud.example` of `https://cloud.example:8443`.
+#[must_use]
+pub fn host_of(url: &str) -> Option<&str> {
+    let rest = url.split_once("://")?.1;
+    if let Some(address) = rest.strip_prefix('[') {
+        return address.split(']').next();
     }
-
-    #[test]
-    fn invalid_settings_are_named() {
-        for (flags, setting) in [
-            ("--database-url foo", "database-url"),
-            ("--http-listen 127.0.0.1:7 --internal-listen 127.0.0.1:7", "http-listen"),
-            ("--peers 2=a:1", "peers"),
-        ] {
-            let line = format!("c run --cluster-dir c --data-dir d --replica-id 1 --peers 1=a:1 {flags}");
-            let Command::Run(run) = Cli::parse_from(line.split(' ')).command else { unreachable!() };
-            assert_eq!(run.check().and_then(|()| run.check_closely()).unwrap_err().0, setting);
-        }
-    }
-
-    #[test]
-    fn amounts_use_quota_names() {
-        assert_eq!(rempart_api::tenancy::parse_limit("vcpu = 8"), Ok((Countable::Vcpu, 8)));
-        for (bad, why) in [
-            ("vms=1", "valid quotas are instances, vCPU"),
-            ("vCPU", "NAME=NUMBER"),
-            ("vCPU=many", "NAME=NUMBER"),
-        ] {
-            assert!(rempart_api::tenancy::parse_limit(bad).unwrap_err().contains(why), "{bad}");
-        }
-    }
-
-    #[test]
-    fn public_addresses_are_validated() {
-        let fault = |flag: &str| {
-            let needed = "rempart-controller run --cluster-dir /c --replica-id 1 --data-dir /d --peers 1=a:1";
-            let Command::Run(run) = Cli::parse_from(needed.split(' ').chain([flag])).command else {
-                unreachable!()
-            };
-            run.check_closely().err().map(|(setting, _)| setting)
-        };
-        for valid in
-            ["--public-url=https://cloud.example:8443/", "--http-tls-names=cloud.example,10.0.0.1,fd00::1"]
-        {
-            assert_eq!(fault(valid), None, "{valid}");
-        }
-        for invalid in ["cloud.example", "https://", "https://a b", "https://a/b"] {
-            assert_eq!(fault(&format!("--public-url={invalid}")), Some("public-url"), "{invalid}");
-        }
-        for invalid in ["https://a", "a b", "a:80"] {
-            assert_eq!(fault(&format!("--http-tls-names={invalid}")), Some("http-tls-names"), "{invalid}");
-        }
-    }
-
-    #[test]
-    fn peers_are_validated() {
-        assert_eq!(run("1=a:1,2=[::1]:2").unwrap().len(), 2);
-        for (bad, why) in
-            [("2=a:1", "does not list this replica"), ("1=a:1,1=b:1", "twice"), ("1:a", "ID=HOST:PORT")]
-        {
-            assert!(run(bad).unwrap_err().contains(why), "{bad}");
-        }
-    }
+    rest.split(['/', ':']).next()
 }
+
+#[cfg(test)]
+mod tests;

@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use clap::CommandFactory as _;
+use rempart_controller::config::host_of;
 use rempart_controller::config::{Cli, Command, JoinArgs, PROGRAM, RunArgs, ServerOptions, SetupArgs};
 use rempart_controller::pki::{self, ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME, RollbackGuard};
 use rempart_controller::recovery::RecoveryKit;
@@ -276,15 +277,6 @@ fn url(host: &str) -> String {
         Ok(IpAddr::V6(address)) => format!("https://[{address}]:{HTTP_PORT}"),
         _ => format!("https://{host}:{HTTP_PORT}"),
     }
-}
-
-/// The host in a URL: `cloud.example` of `https://cloud.example:8443`.
-fn host_of(url: &str) -> Option<&str> {
-    let rest = url.split_once("://")?.1;
-    if let Some(address) = rest.strip_prefix('[') {
-        return address.split(']').next();
-    }
-    rest.split(['/', ':']).next()
 }
 
 /// User and group of the service.

@@ -107,10 +107,11 @@ impl Statements {
     async fn tariff(&self, scope: &StatementScope) -> Result<Tariff, ServiceError> {
         let (mut flushed, index) = (self.flushed.clone(), scope.state.applied_index());
         let is_flushed = async { flushed.wait_for(|flushed| *flushed >= Some(index)).await.is_ok() };
-        if timeout(FLUSH_TIMEOUT, is_flushed).await != Ok(true)
-            || !self.store.audit_gaps().await.map_err(fault)?.is_empty()
-        {
-            return Err(ServiceError::Fault(Fault::Behind));
+        let gaps =
+            timeout(FLUSH_TIMEOUT, async { is_flushed.await.then_some(self.store.audit_gaps().await) }).await;
+        let Ok(Some(gaps)) = gaps else { return Err(ServiceError::Fault(Fault::store_stalled())) };
+        if !gaps?.is_empty() {
+            return Err(ServiceError::Fault(Fault::HistoryMissing));
         }
         let (mut records, mut prices) =
             (Records::stored(self.clone(), scope, Uuid::nil()..=Uuid::nil()), Vec::new());
@@ -131,9 +132,8 @@ pub fn current_month(state: &State) -> Month {
     Month::of(now().max(state.core().clock))
 }
 
-fn fault(error: StoreError) -> ServiceError {
-    ServiceError::Fault(match error {
-        StoreError::NotOpen => Fault::Behind,
-        other => Fault::Internal(other.to_string()),
-    })
+impl From<StoreError> for ServiceError {
+    fn from(error: StoreError) -> ServiceError {
+        ServiceError::Fault(Fault::StoreUnavailable(error.to_string()))
+    }
 }

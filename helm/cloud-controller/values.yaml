@@ -7,6 +7,7 @@ rempart:
   # Secret with key.pem, and with ca.crt if hasPrivateCa is set.
   secret: rempart-cloud-controller
   hasPrivateCa: false
+  allowPlainHttp: false
   workspace: ""
   cluster: ""
 

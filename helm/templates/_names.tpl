@@ -27,3 +27,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- range $ordinal := until 3 }}{{ if $ordinal }} {{ end }}{{ $name }}-{{ $ordinal }}.{{ $name }}-peers.{{ $.Release.Namespace }}.svc:7080{{ end }}
 {{- end }}
 {{- end }}
+
+{{- define "rempart.scheme" -}}
+{{ if get .Values.settings "http-plain" }}HTTP{{ else }}HTTPS{{ end }}
+{{- end }}

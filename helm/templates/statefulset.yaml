@@ -110,12 +110,12 @@ spec:
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
           # Ready: a leader is reachable, all acknowledged entries are applied, and Postgres accepts writes.
           readinessProbe:
-            httpGet: { path: /readyz, port: api, scheme: {{ ternary "HTTPS" "HTTP" (ne .Values.tlsSecret "") }} }
+            httpGet: { path: /readyz, port: api, scheme: {{ include "rempart.scheme" . }} }
             periodSeconds: 5
             timeoutSeconds: 3
           # Restart only a hung process; a restart does not help one that is waiting for its peers.
           livenessProbe:
-            httpGet: { path: /healthz, port: api, scheme: {{ ternary "HTTPS" "HTTP" (ne .Values.tlsSecret "") }} }
+            httpGet: { path: /healthz, port: api, scheme: {{ include "rempart.scheme" . }} }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6

@@ -9,13 +9,12 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use rempart_api::client::{Client, ClientError, TokenSigner};
+use rempart_api::workspace::KUBERNETES_CLUSTER_LABEL;
 use rempart_api::{ErrorCode, Kind, ProblemType, Reference, ResourceView, StringMap, Urn};
 use rempart_api::{NameError, check_name, check_short_name};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-/// The label with the name of the cluster that created a resource.
-const CLUSTER_LABEL: &str = "kubernetes-cluster";
 /// The annotation with the name under which it did so.
 const CREATED_AS: &str = "kubernetes.created-as";
 
@@ -66,7 +65,7 @@ impl WorkspaceSettings {
             .with_context(|| format!("cannot sign in as {account}"))?;
         let authority = self.ca_file.as_ref().map(read).transpose()?;
         let client = Client::with_authority(&self.server, "", authority.as_deref().map(str::as_bytes))
-            .context("cannot load the CA certificates")?;
+            .context("cannot set up the connection to the REST API")?;
         tracing::info!(
             server = self.server,
             account,
@@ -121,12 +120,12 @@ impl Workspace {
     /// Returns the body that creates the resource `name` with the cluster's mark.
     pub(crate) fn marked(&self, name: &str, mut annotations: StringMap, spec: Value) -> Value {
         annotations.insert(CREATED_AS.to_owned(), name.to_owned());
-        json!({ "labels": { CLUSTER_LABEL: self.cluster }, "annotations": annotations, "spec": spec })
+        json!({ "labels": { KUBERNETES_CLUSTER_LABEL: self.cluster }, "annotations": annotations, "spec": spec })
     }
 
     /// Returns whether this cluster created a resource.
     pub(crate) fn owns(&self, resource: &ResourceView) -> bool {
-        entry(&resource.labels, CLUSTER_LABEL) == Some(&self.cluster)
+        entry(&resource.labels, KUBERNETES_CLUSTER_LABEL) == Some(&self.cluster)
             && entry(&resource.annotations, CREATED_AS) == Some(&resource.metadata.name)
     }
 
@@ -171,7 +170,7 @@ pub(crate) fn noun(kind: &str) -> String {
 /// Returns a resource without the mark of its cluster.
 pub(crate) fn unmarked(resource: &ResourceView) -> ResourceView {
     let mut unmarked = resource.clone();
-    unmarked.labels.get_or_insert_default().remove(CLUSTER_LABEL);
+    unmarked.labels.get_or_insert_default().remove(KUBERNETES_CLUSTER_LABEL);
     unmarked
 }
 

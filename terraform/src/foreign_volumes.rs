@@ -4,6 +4,7 @@
 
 use rempart_api::client::{Client, ClientError};
 use rempart_api::workflow::predecessors;
+use rempart_api::workspace::KUBERNETES_CLUSTER_LABEL;
 use rempart_api::{Kind, ProblemType, ResourceView, Urn};
 use serde_json::Value as Json;
 
@@ -11,9 +12,6 @@ use crate::attachments::{attached, resolve};
 use crate::kinds::Resource;
 use crate::settings::is_import;
 use crate::value::Object;
-
-/// The label of the volumes that the CSI driver has created.
-const CSI_LABEL: &str = "kubernetes-cluster";
 
 fn data_volumes(instance: &Urn, spec: &Json) -> Vec<(Urn, Json)> {
     let entries = spec["dataVolumes"].as_array().into_iter().flatten();
@@ -81,5 +79,5 @@ pub async fn put_keeping(
 }
 
 async fn belongs_to_driver(client: &Client, volume: &Urn) -> Result<bool, ClientError> {
-    Ok(client.get(volume).await?.labels.is_some_and(|labels| labels.contains_key(CSI_LABEL)))
+    Ok(client.get(volume).await?.labels.is_some_and(|labels| labels.contains_key(KUBERNETES_CLUSTER_LABEL)))
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
-use rempart_api::client::Client;
+use rempart_api::client::{Client, SetupError};
 use rempart_api::{Kind, Urn};
 use serde::Deserialize;
 
@@ -143,7 +143,12 @@ impl Session {
         });
         let client = Client::with_authority(&server, &token, authority.transpose()?.as_deref());
         let client = client
-            .map_err(|why| at("ca_file", error("Cannot set up HTTPS verification", why.to_string())))?
+            .map_err(|why| match why {
+                SetupError::PlainHttp(_) => at("server", error("Unencrypted connection", why.to_string())),
+                SetupError::Tls(_) => {
+                    at("ca_file", error("Cannot set up HTTPS verification", why.to_string()))
+                }
+            })?
             .with_error_codes()
             .refusing_dropped_fields();
         let client = match signer {
@@ -261,7 +266,7 @@ mod tests {
         let dir = std::env::temp_dir().join(format!("rempart-contexts-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
         let file = dir.join("config.toml");
-        let text = "current = \"a\"\n[contexts.a]\nserver = \"http://a\"\ntoken = \"t\"\ntenant = \"acme\"\nworkspace = \"w\"\n";
+        let text = "current = \"a\"\n[contexts.a]\nserver = \"https://a\"\ntoken = \"t\"\ntenant = \"acme\"\nworkspace = \"w\"\n";
         fs::write(&file, text).unwrap();
         let env = |name: &str| match name {
             "REMPART_CONFIG" => file.to_str().map(str::to_owned),
@@ -276,14 +281,14 @@ mod tests {
         fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).unwrap();
         assert!(open(&[]).unwrap_err().detail.contains("chmod 600"));
         fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
-        let elsewhere = open(&[("server", "http://a,http://b")]).unwrap_err();
+        let elsewhere = open(&[("server", "https://a,https://b")]).unwrap_err();
         assert!(
             elsewhere.summary.contains("Missing token"),
             "that of a context is for its own server: {elsewhere:?}"
         );
-        let session = open(&[("server", "http://b/, http://c"), ("token", "u")]).unwrap();
-        assert_eq!(session.client().unwrap().base_url(), "http://b");
-        assert_eq!(open(&[("server", "http://a/")]).unwrap().client().unwrap().base_url(), "http://a");
+        let session = open(&[("server", "https://b/, https://c"), ("token", "u")]).unwrap();
+        assert_eq!(session.client().unwrap().base_url(), "https://b");
+        assert_eq!(open(&[("server", "https://a/")]).unwrap().client().unwrap().base_url(), "https://a");
         assert_eq!((session.tenant.as_deref(), session.workspace.as_deref()), (Some("globex"), Some("w")));
         assert_eq!(
             session.default_scope(Kind::Instance).to_string(),

@@ -66,6 +66,7 @@ async fn watch_streams_state_and_changes_at_any_controller() {
 
     labels(&alice, &all).await;
     derived_fields(&alice).await;
+    hidden_names(&cluster, &alice).await;
     permissions(&cluster, &operator, &all).await;
 }
 
@@ -98,6 +99,26 @@ async fn derived_fields(alice: &Client) {
         }
     };
     with_timeout("the volume to be attached, and the workspace to count", updated).await;
+}
+
+/// A member of one workspace learns nothing of the others.
+async fn hidden_names(cluster: &Cluster, alice: &Client) {
+    let workspace = |name: &str| Urn::in_tenant(Kind::Workspace, "acme", name);
+    let empty = json!({ "spec": {} });
+    alice.put(&workspace("shared"), &empty).await.expect("a workspace");
+    let scopes = json!([{ "workspaces": ["shared"] }]);
+    let viewer =
+        json!({ "spec": { "roles": ["seca.workspace-viewer"], "subs": ["dave"], "scopes": scopes } });
+    alice.put(&Urn::in_tenant(Kind::RoleAssignment, "acme", "dave"), &viewer).await.expect("a role");
+    let mut watch = cluster.client(1, "dave").expect("a client").watch(&[workspace("")], None);
+    assert_eq!(collect_events(&mut watch).await.0, ["reset", "shared null"]);
+    alice.put(&workspace("merger"), &empty).await.expect("a workspace");
+    alice.put(&workspace("shared"), &json!({ "labels": { "a": "b" }, "spec": {} })).await.expect("a label");
+    let mut events = Vec::new();
+    while events.is_empty() {
+        events = collect_events(&mut watch).await.0;
+    }
+    assert_eq!(events, ["shared null"]);
 }
 
 /// A watch needs read permission, and ends when that is revoked.

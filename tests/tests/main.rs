@@ -22,6 +22,7 @@ mod fleet;
 mod flow;
 mod full_disk;
 mod go_client;
+mod greedy_tenant;
 mod guest;
 mod high_availability;
 mod host;

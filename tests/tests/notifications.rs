@@ -172,6 +172,9 @@ async fn internal_addresses_are_refused_and_failures_reveal_nothing() {
             .contains("internal-mail-host")
     );
     assert!(fixture.rempart("channel history typo").contains("failed"));
+    // A refusal that concerns the operator's relay is retried.
+    fixture.fails("channel create relayed --email relayed@example.eu", "mail server is unavailable");
+    assert!(!fixture.rempart("channel history relayed").contains("failed"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -25,8 +25,8 @@ fn workspace(name: &str) -> Urn {
 /// Writes enough to make every controller compact its log again.
 async fn write_much(alice: &Client, round: &str) {
     let note = "x".repeat(NOTE_BYTES);
-    let notes: serde_json::Map<_, _> = (0..20).map(|key| (format!("n{key}"), json!(note))).collect();
-    for number in 0..150 {
+    let notes: serde_json::Map<_, _> = (0..16).map(|key| (format!("n{key}"), json!(note))).collect();
+    for number in 0..190 {
         let urn = workspace(&format!("w{}", number % 20));
         let body = json!({ "annotations": notes, "labels": { "round": round } });
         alice.put(&urn, &body).await.expect("accepted");

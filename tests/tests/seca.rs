@@ -97,7 +97,7 @@ async fn check_types_and_values(alice: &Client) {
             Kind::SecurityGroupRule,
             json!({ "spec": {
                 "direction": "ingress",
-                "sourceRef": ["10.0.0.1", { "resource": "instances/x", "workspace": "w".repeat(500_000) }],
+                "sourceRef": ["10.0.0.1", { "resource": "instances/x", "workspace": "w".repeat(200_000) }],
             } }),
             422,
             invalid,

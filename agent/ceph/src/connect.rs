@@ -219,10 +219,11 @@ fn authorise(admin: &ClusterAccess, host_name: &str, pool: &str) -> Result<Cephx
         refuse!("Ceph returned no key for {entity}; check it with: ceph auth get {entity}");
     };
     let mut extended = caps.clone();
-    let noout = crate::maintenance::GRANTS.map(|grant| ("mon", grant));
+    let others =
+        crate::maintenance::GRANTS.into_iter().chain([crate::revocation::GRANT]).map(|grant| ("mon", grant));
     for (service, grant) in [("mon", RBD_PROFILE), ("mon", crate::blocklist::GRANT), ("osd", &pool_grant)]
         .into_iter()
-        .chain(noout)
+        .chain(others)
     {
         let grants = extended.entry(service.to_owned()).or_default();
         if grants.is_empty() {

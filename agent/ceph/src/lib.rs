@@ -15,6 +15,7 @@ mod keyring;
 mod maintenance;
 mod monitors;
 mod pool;
+mod revocation;
 mod setup;
 mod source_addresses;
 mod status;

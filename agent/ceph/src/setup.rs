@@ -10,7 +10,7 @@ mod disk;
 pub(crate) mod gateway;
 mod monitor;
 mod osd;
-mod server;
+pub(crate) mod server;
 mod systemd;
 mod token;
 

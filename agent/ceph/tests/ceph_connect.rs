@@ -73,6 +73,7 @@ fn hosts_connect_to_pools_and_use_them() {
     status_reports_capacity_and_refreshes_monitors(&cluster, &pool);
     rbd_errors_are_classified(&pool);
     qemu_reaches_the_pool(&pool);
+    revoked_host_loses_its_access(&cluster, &pool);
     let second = second_pool_extends_the_user(&cluster, &pool);
     prepared_user_must_be_able_to_write(&cluster, &pool);
     replaced_pool_is_detected(&cluster, &second);
@@ -109,6 +110,21 @@ fn maintenance_sets_noout_for_one_host(cluster: &TestCluster, pool: &CephPool) {
     cluster.ceph(&["osd", "set-group", "noout", "host-1"]);
     pool.set_maintenance("host-1", false).expect("nothing to do");
     assert_ne!(flags(), "{}", "the administrator's flag stays");
+}
+
+fn revoked_host_loses_its_access(cluster: &TestCluster, pool: &CephPool) {
+    let revoked = cluster.connect("stolen", "fast", "rbd", None).expect("connected");
+    for _ in 0..2 {
+        pool.revoke("stolen", &[[192, 0, 2, 7].into()]).expect("revoked");
+    }
+    revoked.rbd(&["ls"], TIMEOUT).expect_err("its key no longer works");
+    assert!(cluster.ceph(&["osd", "blocklist", "ls"]).contains("192.0.2.7:0/0"));
+    let map: serde_json::Value =
+        serde_json::from_str(&cluster.ceph(&["mon", "dump", "-f", "json"])).expect("JSON");
+    assert_refused(pool.revoke(map["mons"][0]["name"].as_str().expect("a name"), &[]), "is a Ceph monitor");
+    let mut remove_admin = Command::new("ceph");
+    remove_admin.arg("-c").arg(pool.config_file()).args(["--id", &pool.user, "auth", "rm", "client.admin"]);
+    assert!(!remove_admin.output().expect("it starts").status.success());
 }
 
 fn status_reports_capacity_and_refreshes_monitors(cluster: &TestCluster, pool: &CephPool) {

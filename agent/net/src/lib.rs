@@ -45,5 +45,5 @@ pub use network::{
     RemoteNic, Route, Router, Rule, SecurityGroup, Subnet, tap,
 };
 pub use provider_links::survey::ProviderLinkSurvey;
-pub use proxy::{ProxyState, ProxyTraffic};
+pub use proxy::{ProxyState, ProxyTraffic, proxy_supports_grpc};
 pub use uplink::survey::{HostSurvey, firewall_problems};

@@ -24,6 +24,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use uuid::Uuid;
 
+pub use self::process::proxy_supports_grpc;
 use crate::error::{Error, ErrorContext as _};
 use crate::host::HostConfig;
 use crate::kernel::namespace::{Namespace, in_namespace};

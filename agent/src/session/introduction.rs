@@ -69,6 +69,7 @@ impl HelloSource {
             ledger: stamp,
             disk: self.disk,
             underlay: self.underlay.clone(),
+            supports_grpc: self.underlay.is_some() && rempart_net::proxy_supports_grpc(),
             migration: self.migration,
             gpus: self.ledger.gpus().report(),
             networks: ledger.networks.keys().map(Uuid::to_string).collect(),

@@ -11,7 +11,7 @@ impl Client {
     ///
     /// # Errors
     /// When `ca_pem` is not a certificate, or there are no CA certificates to verify HTTPS with.
-    pub fn with_ca(base_url: &str, token: &str, ca_pem: Option<&[u8]>) -> Result<Client, reqwest::Error> {
+    pub fn with_ca(base_url: &str, token: &str, ca_pem: Option<&[u8]>) -> Result<Client, super::SetupError> {
         Client::with_authority(base_url, token, ca_pem)
     }
 

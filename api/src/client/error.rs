@@ -1,6 +1,20 @@
 //! The errors of the client's calls.
 
-use crate::Problem;
+use crate::{Problem, ProblemType};
+
+/// The reason that a client cannot be created.
+#[derive(Debug, thiserror::Error)]
+pub enum SetupError {
+    /// The server at this URL is on another computer, and would be reached without TLS.
+    #[error(
+        "{0} is not HTTPS, so anyone on the network could read your token; use https://, or set REMPART_ALLOW_PLAIN_HTTP=true if you \
+         trust that network"
+    )]
+    PlainHttp(String),
+    /// The given CA is not a certificate, or there are no CA certificates to verify HTTPS with.
+    #[error(transparent)]
+    Tls(#[from] reqwest::Error),
+}
 
 /// The error of a failed call.
 #[derive(Debug, thiserror::Error)]
@@ -52,6 +66,12 @@ impl ClientError {
             ClientError::Problem(problem) => Some(problem),
             _ => None,
         }
+    }
+
+    /// Returns whether a rate limit has refused the call. A limit on open streams has the same status, but waiting does not end it.
+    pub(super) fn is_rate_limit(&self) -> bool {
+        self.status() == Some(429)
+            && self.problem().is_none_or(|problem| problem.class != ProblemType::ResourceConflict)
     }
 
     /// Returns whether the same call may succeed later without intervention, because the server is busy or unreachable.

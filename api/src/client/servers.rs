@@ -3,10 +3,34 @@
 //! The client stays with one controller as long as it responds. If connecting fails, nothing was sent, so any call, idempotent or
 //! not, goes to the next controller immediately. All clones of a client share the current controller.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use reqwest::{Request, RequestBuilder, Response, StatusCode, Url};
+
+use super::SetupError;
+
+/// Refuses a list of servers if one would get the token over a network in plain text, unless `REMPART_ALLOW_PLAIN_HTTP` is `true`.
+///
+/// # Errors
+/// [`SetupError::PlainHttp`].
+pub fn check_encrypted(servers: &str) -> Result<(), SetupError> {
+    if std::env::var("REMPART_ALLOW_PLAIN_HTTP").is_ok_and(|value| value == "true") {
+        return Ok(());
+    }
+    match servers.split(',').map(str::trim).find(|server| is_exposed(server)) {
+        Some(server) => Err(SetupError::PlainHttp(server.to_owned())),
+        None => Ok(()),
+    }
+}
+
+fn is_exposed(server: &str) -> bool {
+    let Ok(url) = Url::parse(server) else { return false };
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    let is_local = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+    url.scheme() == "http" && !is_local
+}
 
 /// Base URLs of the controllers, without trailing slashes. Requests are built against the first.
 #[derive(Clone)]

@@ -110,6 +110,24 @@ async fn retries_are_opt_in_and_only_for_idempotent_calls() {
     assert!(server.client().patient(RETRY_PERIOD).delete(&tenant()).await.is_err());
 }
 
+#[test]
+fn plain_http_is_refused_off_loopback() {
+    for server in ["http://127.0.0.1:8081", "http://localhost", "http://[::1]:1", "https://cloud.example"] {
+        assert!(check_encrypted(server).is_ok(), "{server}");
+    }
+    for server in ["http://10.0.0.1", "HTTP://127.0.0.1.example", "http://localhost@h", "https://a, http://b"]
+    {
+        assert!(matches!(Client::new(server, "secret"), Err(SetupError::PlainHttp(_))), "{server}");
+    }
+}
+
+#[tokio::test]
+async fn any_call_is_repeated_after_the_rate_limit() {
+    let server = MockServer::start(vec![problem(429), (202, json!(null))]).await;
+    server.client().patient(RETRY_PERIOD).act(&tenant(), "restart").await.unwrap();
+    assert_eq!(server.request_count(), 2);
+}
+
 #[tokio::test]
 async fn client_fails_over_between_controllers() {
     // A port that is bound but not listening.

@@ -15,7 +15,7 @@ use crate::plumbing::config::{Config, Context, Secret, read_private};
 use crate::plumbing::credential::{PrivateKey, TokenSource, check_token, signer};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::screen::Screen;
-use crate::plumbing::session::{ContextOverrides, Session, Settings, absolute, check_server, is_exposed};
+use crate::plumbing::session::{ContextOverrides, Session, Settings, absolute, check_server};
 use crate::plumbing::table::{Cell, render};
 use crate::plumbing::terminal::{self, confirm};
 use crate::plumbing::{input, output};
@@ -181,7 +181,6 @@ async fn add(
     for name in [&context.tenant, &context.workspace].into_iter().flatten() {
         check_name(name).map_err(|error| Failure::usage(format!("invalid name {name:?}: it {error}")))?;
     }
-    warn_if_exposed(&context.server, screen);
     config.contexts.insert(add.name.clone(), context);
     if !add.no_check {
         verify(&add.name, &config, screen).await?;
@@ -194,14 +193,6 @@ async fn add(
     let word = if current { "and is the current one" } else { "but is not the current one" };
     screen.note(&format!("Context {} is saved in {}, {word}.", add.name, path.display()));
     print_result(screen, &add.name, &json!({ "current": current }))
-}
-
-pub(super) fn warn_if_exposed(server: &str, screen: &Screen) {
-    if is_exposed(server) {
-        screen.note(&format!(
-            "warning: {server} is not HTTPS: anyone on the network path can read the token and your requests"
-        ));
-    }
 }
 
 /// Returns the context with the credential that the options name, or else with its own, or else with a token from a prompt.

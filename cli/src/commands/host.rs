@@ -104,7 +104,10 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
             name,
             "revoke",
             "is revoked; it must join again to return",
-            Some(("Revoke it? Its guests keep running unmanaged, and lose their external network.", consent)),
+            Some((
+                "Revoke it? Its guests keep running unmanaged, and lose their external network and their volumes in Ceph.",
+                consent,
+            )),
         ),
         Command::Remove { name, consent, .. } => {
             (name, "delete", "is removed", Some(("Remove it from the region?", consent)))

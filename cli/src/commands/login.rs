@@ -128,7 +128,7 @@ pub(crate) async fn login(
     let server = typed.or_else(|| env("REMPART_SERVER")).as_deref().map(check_server).transpose()?;
     let (name, mut context) = choose_context(&Config::load(path)?, named, server)?;
     context.ca_file = login.ca_file.as_deref().map(absolute).transpose()?.or(context.ca_file);
-    context::warn_if_exposed(&context.server, screen);
+    check_server(&context.server)?;
 
     let anonymous = settings_of(&context).anonymous_client()?;
     let started = begin(&anonymous, login, screen).await?;

@@ -35,8 +35,11 @@ The link is valid once, for seven days. The person creates an account with it, o
         /// Limit the role to this workspace; may be repeated. Otherwise it applies to the whole tenant
         #[arg(long = "in-workspace", value_name = "WORKSPACE", value_parser = argument::name)]
         workspaces: Vec<String>,
-        /// Withhold the tenant's images, which may have been captured in other workspaces
-        #[arg(long, requires = "workspaces")]
+        /// Let a member who is limited to workspaces use this image of the tenant; may be repeated
+        #[arg(long = "image", value_name = "IMAGE", value_parser = argument::name)]
+        images: Vec<String>,
+        /// Refuse an invitation that would grant any of the tenant's images
+        #[arg(long, requires = "workspaces", conflicts_with = "images")]
         no_images: bool,
     },
     /// Take away all roles of a member, or withdraw an invitation (owners only)
@@ -70,20 +73,24 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command, workspace: Opt
             let rows: Vec<_> = members().await?.into_iter().map(row).collect();
             screen.print(&render(screen, &["SUBJECT", "NAME", "STATE", "ROLES"], &rows))
         }
-        Command::Invite { display_name, role, workspaces, no_images } => {
+        Command::Invite { display_name, role, workspaces, images, no_images } => {
             let workspaces: Vec<_> = workspaces.iter().cloned().chain(workspace).collect();
-            let scope = match (workspaces.is_empty(), no_images) {
-                (true, _) => format!("all of tenant {tenant}"),
-                (false, true) => workspaces.join(", "),
-                (false, false) => format!(
-                    "{}, and the use of all the tenant's images (see --no-images)",
-                    workspaces.join(", ")
-                ),
+            let scope = match (workspaces.is_empty(), images.is_empty()) {
+                (true, true) => format!("all of tenant {tenant}"),
+                (true, false) => {
+                    return Err(Failure::usage("a role in the whole tenant already includes all its images")
+                        .next("Limit the role with --in-workspace, or omit --image"));
+                }
+                (false, true) => {
+                    format!("{}, and none of the tenant's own images (see --image)", workspaces.join(", "))
+                }
+                (false, false) => format!("{}, and the use of {}", workspaces.join(", "), images.join(", ")),
             };
             let request = InviteMember {
                 display_name: display_name.clone(),
                 role: role.clone(),
                 workspaces,
+                images: images.clone(),
                 no_images: *no_images,
             };
             let invitation = session

@@ -3,6 +3,7 @@
 mod image;
 
 use rempart_api::snapshot::COPIED_FROM;
+use rempart_api::storage::DECRYPT;
 use rempart_api::{Kind, Reference, Urn};
 use serde_json::{Value, json};
 
@@ -90,6 +91,9 @@ pub(crate) struct NewVolume {
     /// Storage SKU of the new volume (default: that of the source volume); see rempart list storage-skus
     #[arg(long)]
     sku: Option<String>,
+    /// Encrypt the copy only as its SKU says, even if the original's encryption is stronger
+    #[arg(long)]
+    decrypt: bool,
 }
 
 pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
@@ -182,10 +186,13 @@ async fn copy(session: &Session<'_>, copy: &NewVolume) -> Result<()> {
         Some(sku) => json!({ "resource": format!("skus/{}", storage_sku(session, Some(sku)).await?) }),
         None => source_view.spec["skuRef"].clone(),
     };
-    let body = json!({
+    let mut body = json!({
         "spec": { "sizeGB": size, "skuRef": sku },
         "extensions": { COPIED_FROM: format!("{}/{}", snapshot.name(), source.name()) },
     });
+    if copy.decrypt {
+        body["extensions"][DECRYPT] = "on".into();
+    }
     let view = session.create(&to, &body).await?;
     session.screen.note(&format!("Created {} from {}.", full_name(&to), full_name(&snapshot)));
     show(session, Kind::BlockStorage, &view)

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rempart_api::client::{Client, ClientError};
+use rempart_api::client::{Client, ClientError, check_encrypted};
 use rempart_api::{
     ErrorCode, Kind, Problem, ProblemType, Reference, ReferenceError, ResourceView, Scope, Urn, check_name,
 };
@@ -152,6 +152,7 @@ fn same_server(one: &str, other: &str) -> bool {
 /// Validates a comma-separated list of controller URLs, and strips trailing slashes.
 pub(crate) fn check_server(urls: &str) -> Result<String> {
     let checked: Vec<String> = urls.split(',').map(|url| check_url(url.trim())).collect::<Result<_>>()?;
+    check_encrypted(urls).map_err(|error| Failure::usage(error.to_string()))?;
     Ok(checked.join(","))
 }
 
@@ -427,21 +428,6 @@ fn scope_suffix(urn: &Urn) -> String {
         none if none.is_empty() => String::new(),
         some => format!(" in {some}"),
     }
-}
-
-/// Returns whether a token would cross a network unencrypted.
-pub(crate) fn is_exposed(servers: &str) -> bool {
-    servers.split(',').any(is_exposed_to)
-}
-
-fn is_exposed_to(server: &str) -> bool {
-    let Some(rest) = server.strip_prefix("http://") else { return false };
-    let host = rest.split('/').next().unwrap_or_default();
-    let host = host.strip_prefix('[').map_or_else(
-        || host.split(':').next().unwrap_or_default(),
-        |v6| v6.split(']').next().unwrap_or_default(),
-    );
-    host != "localhost" && !host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 /// Makes the path of a context's file absolute, so that it works from any directory.

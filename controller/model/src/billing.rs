@@ -5,9 +5,11 @@
 
 mod budgets;
 mod closing;
+mod exemptions;
 mod monthly_rate;
 pub(crate) mod price_lists;
 pub(crate) mod rating;
+pub(crate) mod sku_prices;
 pub(crate) mod spending;
 pub(crate) mod summary;
 pub(crate) mod tariff;

@@ -2,6 +2,7 @@
 
 mod accounts;
 pub(crate) mod escalation;
+pub(crate) mod grants;
 mod members;
 pub(crate) mod permissions;
 pub(crate) mod roles;

@@ -70,9 +70,9 @@ pub use self::core::explanation::Explanation;
 pub use self::core::message::{self as messages, Message};
 pub use self::core::object::{
     AbortRequest, AccountDetail, AlertKey, AwaitedChanges, BackupDetail, BackupDisk, BackupGeneration,
-    BalancerDetail, BlocklistEntry, BlocksDetail, CertificateDetail, ChannelDetail, CopiedFrom, CpuFeatures,
-    CpuModel, CustomerKey, DesiredPower, DetachingDisk, Detail, DownloadProgress, DrainDetail,
-    EncryptedUpload, EndpointRollout, EngineSettings, EventType, Failure, Fence, FenceObstacle,
+    BalancerDetail, BlocklistEntry, BlocksDetail, CephRevocation, CertificateDetail, ChannelDetail,
+    CopiedFrom, CpuFeatures, CpuModel, CustomerKey, DesiredPower, DetachingDisk, Detail, DownloadProgress,
+    DrainDetail, EncryptedUpload, EndpointRollout, EngineSettings, EventType, Failure, Fence, FenceObstacle,
     GatewayReport, GuestImpact, Hardware, HardwareDisk, HardwareNic, HostAddresses, HostAssignment,
     HostCredential, HostDetail, ImageCapture, ImageDetail, ImageDownload, ImportedIdentity, ImportedTpm,
     IncomingPlacement, InstanceDetail, InstanceSettings, InternetAccess, IssuedCertificate, Layout, Mac,
@@ -104,10 +104,12 @@ pub use self::core::transition::{
 pub use self::core::tx::ObjectChange;
 pub use self::core::tx::metering::UsageRecord;
 pub use self::core::version::ClusterVersion;
+pub use self::iam::grants::account_of;
 pub use self::iam::users::{INVITATION_LIFETIME_MS, SecretKind};
 pub use self::storage::object_storage::{DesiredAccount, Removal, gateway_user, is_gateway_user};
 pub use apply::ApplyResult;
 pub use billing::rating::Rater;
+pub use billing::sku_prices::check_sku_price;
 pub use billing::spending::Spending;
 pub use billing::summary::{Grouping, Summary};
 pub use billing::tariff::Tariff;
@@ -149,6 +151,7 @@ pub use storage::backups::{
     BackupTask, ScheduledAction, VOLUME_GROWN, backup_task, backups_of, backups_to_reverify, check_time_zone,
     schedule_reports, scheduled, select_default_sources, volumes_without_backup,
 };
+pub use storage::object_storage::check_separate_ceph;
 pub use storage::snapshots::desired::DesiredSnapshot;
 pub use storage::volumes::desired::{DesiredUpload, DesiredVolume, ResourceOrigin};
 pub use storage::volumes::tpm::invalid_tpm_state;

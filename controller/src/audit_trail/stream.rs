@@ -31,6 +31,7 @@ use crate::store::AuditRow;
 const BATCH_ROWS: u32 = 2000;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
+const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 /// The facility "log audit" (13) with the severity "informational" (6).
 const PRIORITY: u8 = 13 * 8 + 6;
@@ -118,13 +119,24 @@ impl LogServer {
             let _ = write!(frames, "{} {message}", message.len());
         }
         let host = self.url.host.trim_matches(['[', ']']);
-        let stream = TcpStream::connect((host, self.url.port)).await?;
-        if !self.url.has_tls {
-            return write_and_close(stream, &frames).await;
+        let mut stream = TcpStream::connect((host, self.url.port)).await?;
+        if self.url.has_tls {
+            let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+            write_and_close(self.tls.connect(name, &mut stream).await?, &frames).await?;
+        } else {
+            write_and_close(&mut stream, &frames).await?;
         }
-        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        write_and_close(self.tls.connect(name, stream).await?, &frames).await
+        check_orderly_close(&stream).await
     }
+}
+
+/// Waits until a connection that both sides have closed is over, and fails if it ends in a reset. A server can close before the data
+/// arrives, so its end of file alone proves nothing; it then answers that data with a reset.
+async fn check_orderly_close(stream: &TcpStream) -> io::Result<()> {
+    while stream.peer_addr().is_ok() {
+        sleep(CLOSE_POLL_INTERVAL).await;
+    }
+    stream.take_error()?.map_or(Ok(()), Err)
 }
 
 async fn write_and_close(mut stream: impl AsyncRead + AsyncWrite + Unpin, frames: &str) -> io::Result<()> {
@@ -194,5 +206,25 @@ impl AuditTrail {
             service.record_audit(AuditCommand::Stream(stream)).await?;
         }
         Ok(pause)
+    }
+}
+
+#[tokio::test]
+async fn a_close_that_precedes_the_data_is_no_acknowledgement() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    for is_read in [true, false] {
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (mut server, _) = listener.accept().await.unwrap();
+        if is_read {
+            tokio::spawn(async move { server.read_to_end(&mut Vec::new()).await });
+        } else {
+            drop(server);
+            client.readable().await.unwrap();
+        }
+        // On loopback the reset is immediate, so `shutdown` would fail before the check that a slower network needs.
+        client.write_all(b"entry").await.unwrap();
+        let _ = client.shutdown().await;
+        assert_eq!(client.read(&mut [0]).await.unwrap(), 0);
+        assert_eq!(check_orderly_close(&client).await.is_ok(), is_read);
     }
 }

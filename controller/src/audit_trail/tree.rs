@@ -11,7 +11,7 @@ use rempart_api::audit::tree::{AuditCheckpoint, CompactTree, LeafPage, TreeItem,
 use rempart_model::{AuditCommand, ClusterVersion, Object, State};
 use rempart_transparency_log::{Hash, Signer, Tree};
 
-use super::{AuditTrail, StoredOutcome, fault, leaf};
+use super::{AuditTrail, StoredOutcome, leaf};
 use crate::pki::Sealer;
 use crate::raft::Node;
 use crate::replica::{Replica, now};
@@ -51,16 +51,16 @@ fn is_about(row: &AuditRow, tenant: &Object) -> bool {
 impl AuditTrail {
     /// Returns the first rows from log index `from` up to `last`.
     pub(super) async fn rows(&self, from: u64, last: u64, count: u32) -> Result<AuditHistory, ServiceError> {
-        let history = self.store.history(from..=last, count).await.map_err(fault)?;
+        let history = self.store.history(from..=last, count).await?;
         // There is none while those rows are still being fetched from another controller.
-        history.ok_or(ServiceError::Fault(Fault::Behind))
+        history.ok_or(ServiceError::Fault(Fault::HistoryMissing))
     }
 
     /// Returns the last log index of `state`, once Postgres has it.
     async fn last_index(&self, state: &State) -> Result<u64, ServiceError> {
         state.check_version(ClusterVersion::WITH_AUDIT_TREE)?;
         let index = state.applied_index();
-        if self.catch_up(index).await { Ok(index) } else { Err(ServiceError::Fault(Fault::Behind)) }
+        if self.catch_up(index).await { Ok(index) } else { Err(ServiceError::Fault(Fault::store_stalled())) }
     }
 }
 
@@ -168,7 +168,7 @@ impl AuditTree {
         status.stream = for_operator.then(|| audit.stream.clone());
         let wanted = from.max(kept_from);
         if wanted > audit.first_index {
-            let rows = self.trail.store.checkpoint_rows(wanted).await.map_err(fault)?;
+            let rows = self.trail.store.checkpoint_rows(wanted).await?;
             let next =
                 rows.iter().filter_map(checkpoint_in).find(|checkpoint| checkpoint.first_index >= wanted);
             (status.start, status.first_index) = next.map_or_else(

@@ -152,8 +152,8 @@ pub struct CertificateOptions {
         value_parser = value::number::<u64>(2..=7_776_000)
     )]
     pub certificate_lifetime_seconds: u64,
-    /// Certificate of the REST API (PEM, with its chain). Without one, the API serves plain HTTP, which is suitable on loopback or
-    /// behind a proxy.
+    /// Certificate of the REST API (PEM, with its chain). Without one, the controller issues its own, unless the API listens only
+    /// on loopback.
     #[arg(long, env = "REMPART_HTTP_TLS_CERT", requires = "http_tls_key")]
     pub http_tls_cert: Option<PathBuf>,
     /// Private key of the certificate (PEM); must be readable by its owner only.
@@ -163,6 +163,9 @@ pub struct CertificateOptions {
     /// its own certificate for them, signed by the cluster's CA (ca.crt).
     #[arg(long, env = "REMPART_HTTP_TLS_NAMES", value_delimiter = ',', conflicts_with = "http_tls_cert")]
     pub http_tls_names: Vec<String>,
+    /// Serve the REST API without TLS even off loopback, to a proxy on a trusted network. Anyone on that network can read tokens.
+    #[arg(long, env = "REMPART_HTTP_PLAIN")]
+    pub http_plain: bool,
 }
 
 impl CertificateOptions {
@@ -179,6 +182,14 @@ impl CertificateOptions {
             (Some(_), Some(_)) if !self.http_tls_names.is_empty() => {
                 let why = "makes the controller issue its own certificate, which conflicts with http-tls-cert; remove one of them";
                 Err(("http-tls-names", why.to_owned()))
+            }
+            (certificate, _)
+                if self.http_plain && (certificate.is_some() || !self.http_tls_names.is_empty()) =>
+            {
+                Err((
+                    "http-plain",
+                    "conflicts with http-tls-cert and http-tls-names; remove one of them".to_owned(),
+                ))
             }
             _ => Ok(()),
         }

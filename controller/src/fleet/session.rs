@@ -361,6 +361,7 @@ async fn record_host(
         (report.migration, report.system_uuid) = (None, None);
         report.pools.iter_mut().for_each(|pool| (pool.ceph, pool.client_addresses) = (None, Vec::new()));
     }
+    report.supports_grpc &= state.core().version >= ClusterVersion::WITH_SAFE_GRPC;
     if state.core().version < ClusterVersion::WITH_GPUS {
         report.gpus.clear();
     }

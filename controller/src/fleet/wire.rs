@@ -55,6 +55,7 @@ pub(super) fn host_report(hello: &proto::Hello, known: &Virtualization) -> Resul
         migration: hello.migration.map(super::migrations::support),
         system_uuid: hello.system_uuid.parse().ok(),
         gpus: gpus(&hello.gpus),
+        supports_grpc: hello.supports_grpc,
     })
 }
 

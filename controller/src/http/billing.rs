@@ -46,6 +46,7 @@ pub(super) async fn show_statement(context: RequestContext, mut request: HttpReq
 pub(super) async fn export_lines(context: RequestContext, mut request: HttpRequest) -> HttpResult {
     let scope = scope(&context, &mut request).await?;
     let StatementQuery { format, .. } = parameters(request.uri())?;
+    let permit = context.settings.shares.export(&context.party())?;
     let pieces = Box::pin(context.settings.statements.export(&scope, format)).await?;
     let (content_type, extension) = match format {
         ExportFormat::Json => ("application/json", "json"),
@@ -55,7 +56,7 @@ pub(super) async fn export_lines(context: RequestContext, mut request: HttpReque
     let disposition = format!("attachment; filename=\"statement-{}.{extension}\"", scope.month);
     let headers =
         [(header::CONTENT_TYPE, content_type.to_owned()), (header::CONTENT_DISPOSITION, disposition)];
-    Ok((headers, Body::from_stream(pieces)).into_response())
+    Ok(super::shares::hold_during((headers, Body::from_stream(pieces)).into_response(), permit))
 }
 
 pub(super) async fn close_month(context: RequestContext, mut request: HttpRequest) -> HttpResult {

@@ -3,19 +3,17 @@
 //! Invariant: the stream ends when the caller's token expires, a permission is revoked, or this controller stops. A client that
 //! reconnects gets the reason, or resumes on another controller from `last-event-id`.
 
-use std::collections::HashMap;
 use std::convert::Infallible;
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, header};
 use axum::response::IntoResponse;
 use bytes::Bytes;
-use parking_lot::Mutex;
+use rempart_api::Urn;
 use rempart_api::events::{Current, Gone};
-use rempart_api::{ProblemType, Urn};
 use rempart_model::{Message, message};
 use tokio::sync::watch;
 
@@ -24,54 +22,14 @@ use super::middleware::{HttpRequest, HttpResult, RequestContext};
 use super::problem::ApiError;
 use super::query::decode;
 use super::session::SESSION;
+use super::shares::Permit;
 use super::{HttpSettings, caller};
 use crate::service::{Event, Selector, Watch, WatchScope};
 
-/// Maximum number of watches per caller and controller.
-const MAX_WATCHES_PER_CALLER: usize = 200;
 /// Maximum number of resources and collections in one watch.
 const MAX_WATCHED: usize = 64;
 /// Interval at which the token is verified again.
 const REAUTHENTICATE_INTERVAL: Duration = Duration::from_secs(10);
-
-/// The number of open watches per caller.
-#[derive(Debug, Clone, Default)]
-pub struct WatchLimiter(Arc<Mutex<HashMap<String, usize>>>);
-
-/// A permit for one watch.
-struct WatchPermit {
-    watches: WatchLimiter,
-    subject: String,
-}
-
-impl WatchLimiter {
-    fn take(&self, subject: &str) -> Result<WatchPermit, ApiError> {
-        let mut counts = self.0.lock();
-        let own = counts.entry(subject.to_owned()).or_default();
-        if *own >= MAX_WATCHES_PER_CALLER {
-            let why = format!(
-                "you already have {MAX_WATCHES_PER_CALLER} watches on this controller; close some, or use one watch for several collections"
-            );
-            return Err(ApiError::Custom(
-                StatusCode::TOO_MANY_REQUESTS,
-                ProblemType::ResourceConflict,
-                why.into(),
-            ));
-        }
-        *own += 1;
-        Ok(WatchPermit { watches: self.clone(), subject: subject.to_owned() })
-    }
-}
-
-impl Drop for WatchPermit {
-    fn drop(&mut self) {
-        let mut counts = self.watches.0.lock();
-        match counts.get_mut(&self.subject) {
-            Some(own) if *own > 1 => *own -= 1,
-            _ => _ = counts.remove(&self.subject),
-        }
-    }
-}
 
 /// An open event stream.
 struct EventStream {
@@ -80,7 +38,7 @@ struct EventStream {
     stopping: watch::Receiver<bool>,
     credential: Credential,
     authenticated_at: Instant,
-    _permit: WatchPermit,
+    _permit: Permit,
 }
 
 pub(super) async fn begin(context: RequestContext, request: HttpRequest) -> HttpResult {
@@ -88,7 +46,7 @@ pub(super) async fn begin(context: RequestContext, request: HttpRequest) -> Http
     let headers = request.headers();
     let caller = caller(&context, headers).await?;
     let watched = parse_watch(request.uri().query().unwrap_or_default(), headers)?;
-    let permit = settings.watches.take(&caller.subject)?;
+    let permit = settings.shares.watch(&context.party(), &caller.subject)?;
     let credential = Credential::from_headers(headers, context.reads, SESSION.name(settings))?;
     let sending = EventStream {
         settings: settings.clone(),
@@ -248,18 +206,5 @@ mod tests {
             let refused = read(query, "").expect_err(query);
             assert!(refused.contains(expected), "{refused}");
         }
-    }
-
-    #[test]
-    fn watches_are_limited_per_caller() {
-        let watches = WatchLimiter::default();
-        let mut seats: Vec<_> =
-            (0..MAX_WATCHES_PER_CALLER).filter_map(|_| watches.take("alice").ok()).collect();
-        assert_eq!(seats.len(), MAX_WATCHES_PER_CALLER);
-        assert!(watches.take("alice").is_err() && watches.take("bob").is_ok());
-        seats.pop();
-        assert!(watches.take("alice").is_ok());
-        drop(seats);
-        assert!(watches.0.lock().is_empty());
     }
 }

@@ -4,8 +4,9 @@ use std::sync::{Arc, OnceLock};
 
 use axum::RequestExt as _;
 use axum::extract::Path;
-use axum::http::{HeaderName, HeaderValue, Method, header};
+use axum::http::{HeaderName, HeaderValue, Method, Uri, header};
 use axum::response::Response;
+use parking_lot::Mutex;
 use rempart_api::assistant::USER_AGENT;
 use serde::de::DeserializeOwned;
 use tracing::Instrument as _;
@@ -15,6 +16,7 @@ use super::audit::{AssistantCall, RefusedRequest};
 use super::measure::RequestTimer;
 use super::problem::{ApiError, FailureReason, StatusTable};
 use super::route::RouteForm;
+use super::shares::{Party, Permit, addressed_tenant, hold_during};
 use super::{HttpSettings, Interface};
 
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -34,12 +36,38 @@ pub(super) struct RequestContext {
     /// The client's address.
     pub(super) peer: Option<std::net::IpAddr>,
     subject: Arc<OnceLock<Arc<str>>>,
+    uri: Uri,
+    /// The request's place among those in progress, once its caller is known.
+    permit: Arc<Mutex<Option<Permit>>>,
 }
 
 impl RequestContext {
     /// Returns the context for a further write that the request needs, with an id of its own.
     pub(super) fn for_further_write(&self) -> RequestContext {
         RequestContext { id: Uuid::now_v7(), ..self.clone() }
+    }
+
+    /// Returns the party whose share of this controller the request uses.
+    pub(super) fn party(&self) -> Party {
+        let subject = self.subject.get().cloned().unwrap_or_default();
+        let service = &self.settings.service;
+        if service.is_operator(&subject) && self.interface != Interface::Tenants {
+            return Party::Operators;
+        }
+        let tenant = service.accountable_tenant(&subject, addressed_tenant(&self.uri).as_deref());
+        tenant.map_or(Party::Subject(subject), Party::Tenant)
+    }
+
+    /// Applies the limits of the authenticated caller, and of the tenant in which they act.
+    pub(super) fn admit(&self, subject: &str) -> Result<(), ApiError> {
+        let shares = &self.settings.shares;
+        let party = self.party();
+        shares.check_rate(subject, &party).map_err(ApiError::TooOften)?;
+        let mut permit = self.permit.lock();
+        if permit.is_none() {
+            *permit = Some(shares.request(&party)?);
+        }
+        Ok(())
     }
 
     /// Records the authenticated caller.
@@ -73,9 +101,17 @@ where
     let interface = request.extensions().get().copied().unwrap_or(Interface::Tenants);
     let reads = matches!(*request.method(), Method::GET | Method::HEAD);
     let peer = request.extensions().get().map(|rempart_daemon::http::PeerAddress(address)| *address);
-    let (id, subject) = (Uuid::now_v7(), Arc::default());
-    let context = RequestContext { settings: settings.clone(), id, interface, reads, peer, subject };
     let (method, uri) = (request.method().clone(), request.uri().clone());
+    let context = RequestContext {
+        settings: settings.clone(),
+        id: Uuid::now_v7(),
+        interface,
+        reads,
+        peer,
+        subject: Arc::default(),
+        uri: uri.clone(),
+        permit: Arc::default(),
+    };
     let (path, has_token) = (uri.path(), request.headers().contains_key(header::AUTHORIZATION));
     let for_assistant = is_for_assistant(&request);
     let measure = RequestTimer::begin(&method, form);
@@ -122,7 +158,11 @@ where
     if let Ok(value) = HeaderValue::from_str(context.id.hyphenated().encode_lower(&mut id)) {
         response.headers_mut().insert(X_REQUEST_ID, value);
     }
-    response
+    let permit = context.permit.lock().take();
+    match permit {
+        Some(permit) => hold_during(response, permit),
+        None => response,
+    }
 }
 
 fn is_for_assistant(request: &HttpRequest) -> bool {

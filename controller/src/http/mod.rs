@@ -33,6 +33,7 @@ mod recovery;
 mod route;
 mod self_service;
 mod session;
+mod shares;
 mod sign_in;
 mod static_routes;
 mod upload;
@@ -42,7 +43,7 @@ mod workflow;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
@@ -63,12 +64,12 @@ use crate::recovery::KitIssuer;
 use crate::service::{Call, Caller, Json, Reply, Request, Service, ServiceError, traceparent};
 pub use audit::{AssistantJournal, RefusalJournal};
 use credential::Credential;
-pub use events::WatchLimiter;
 use middleware::{HttpRequest, HttpResult, RequestContext, with_context};
 use problem::ApiError;
 pub use problem::StatusTable;
 use route::{Route, no_route};
 pub use self_service::SelfService;
+pub use shares::Shares;
 pub use upload::Uploads;
 
 /// Largest body of a request, in bytes.
@@ -106,14 +107,12 @@ pub struct HttpSettings {
     pub consoles: Consoles,
     /// Metrics of instances.
     pub metrics: crate::instance_metrics::MetricsStore,
-    /// Watches of resources.
-    pub watches: WatchLimiter,
+    /// The limits of callers and tenants.
+    pub shares: Shares,
     /// Journal of refused calls.
     pub refusals: RefusalJournal,
     /// Journal of assistant calls.
     pub assistant_calls: AssistantJournal,
-    /// Per-caller rate limits.
-    pub rate_limiter: parking_lot::Mutex<crate::rate_limit::RateLimiter>,
     /// Statuses for refusals.
     pub statuses: StatusTable,
     /// External base URL, without a trailing slash.
@@ -337,13 +336,13 @@ fn check_served(context: &RequestContext, caller: &Caller) -> Result<(), ApiErro
     }
 }
 
-/// Authenticates a request by token or session cookie, and applies the rate limit.
+/// Authenticates a request by token or session cookie, and applies the limits of its caller and tenant.
 async fn authenticate(context: &RequestContext, headers: &HeaderMap) -> Result<Principal, ApiError> {
     let settings = &context.settings;
     let credential = Credential::from_headers(headers, context.reads, session::SESSION.name(settings))?;
     let proven = credential.authenticate(&settings.authenticator).await.map_err(ApiError::Unauthenticated)?;
     context.set_subject(&proven.subject);
-    settings.rate_limiter.lock().acquire(&proven.subject, Instant::now()).map_err(ApiError::TooOften)?;
+    context.admit(&proven.subject)?;
     session::check_not_ended(settings, &credential, &proven).await?;
     Ok(proven)
 }

@@ -326,6 +326,14 @@ fn fault_problem(fault: &Fault) -> (StatusCode, ProblemType, Message) {
             "request.database-slow",
             "the control plane's database cannot keep up with the write rate"
         )),
+        Fault::StoreUnavailable(_) => unavailable(message!(
+            "request.database-unavailable",
+            "this controller's database is unavailable; try another controller, or ask the operator to run rempart status"
+        )),
+        Fault::HistoryMissing => unavailable(message!(
+            "request.history-missing",
+            "this controller is still fetching the audit trail and usage records from the others; try another one, or try again later"
+        )),
         Fault::ManySearches => busy(message!(
             "request.too-many-searches",
             "too many searches of large collections are in progress; search by name, or by more common labels"

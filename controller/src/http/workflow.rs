@@ -13,6 +13,7 @@ use super::middleware::{HttpRequest, HttpResult, RequestContext};
 use super::problem::ApiError;
 use super::route::{Route, RouteTarget};
 use super::{caller, headers, query, read};
+use crate::service::sizes::check_metadata;
 use crate::service::{Call, Caller, Reply, Request, ServiceError, traceparent};
 
 /// Parses the body of the workflow `name`. An empty body stands for `{}`.
@@ -29,6 +30,10 @@ pub(super) fn parse(name: &str, body: &Value) -> Result<Workflow, ApiError> {
     match workflow.map_err(body::malformed)? {
         Workflow::Launch(launch) if launch.labels.len() > MAX_LABELS => {
             Err(body::too_many_labels(launch.labels.len()))
+        }
+        Workflow::Launch(launch) => {
+            check_metadata(&launch.labels, &launch.annotations, None).map_err(ServiceError::Refused)?;
+            Ok(Workflow::Launch(launch))
         }
         workflow => Ok(workflow),
     }

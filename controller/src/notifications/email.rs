@@ -13,8 +13,9 @@ use reqwest::Url;
 
 use super::DeliveryError;
 
-/// The replies by which a server refuses the operator's credentials, and not the tenant's address.
-const AUTHENTICATION_CODES: [u16; 4] = [530, 534, 535, 538];
+/// The enhanced status codes (RFC 3463) by which a server refuses the recipient. Any other refusal may concern the operator's sender,
+/// credentials or address, even in reply to `RCPT TO`, where Postfix reports all of them.
+const RECIPIENT_REFUSALS: [&str; 6] = ["5.1.1", "5.1.2", "5.1.3", "5.1.6", "5.1.10", "5.2.1"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Encryption {
@@ -104,13 +105,13 @@ impl Mailer {
         let message = message.body(body).map_err(|_| DeliveryError::InvalidChannel)?;
         self.submit(message).await.map_err(|error| {
             tracing::warn!(%error, host = self.server.host, "the mail server did not accept a notification");
-            match error
-                .status()
-                .map(u16::from)
-                .filter(|code| *code >= 500 && !AUTHENTICATION_CODES.contains(code))
-            {
-                Some(code) => DeliveryError::MailRefused(code),
-                None => DeliveryError::MailUnavailable,
+            let reply = std::error::Error::source(&error).map(ToString::to_string).unwrap_or_default();
+            let enhanced_code = reply.split_whitespace().next().unwrap_or_default();
+            match error.status() {
+                Some(code) if RECIPIENT_REFUSALS.contains(&enhanced_code) => {
+                    DeliveryError::MailRefused(code.into())
+                }
+                _ => DeliveryError::MailUnavailable,
             }
         })
     }

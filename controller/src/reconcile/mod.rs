@@ -5,6 +5,7 @@
 
 mod billing;
 mod bmc;
+mod ceph_revocations;
 mod compare;
 mod composites;
 mod deadlines;
@@ -103,6 +104,7 @@ pub async fn run(
             () = restored::once_resumed(&replica, migrations::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, failover::run(&node, &replica, &fleet)) => {}
             () = restored::once_resumed(&replica, bmc::run(&node, &replica, &fleet, &*settings.secrets)) => {}
+            () = restored::once_resumed(&replica, ceph_revocations::run(&node, &replica, &fleet)) => return,
             () = hosts::run(&node, &replica, &fleet) => {}
             () = restored::once_resumed(&replica, tenants::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, service_hosts::run(&node, &replica)) => return,

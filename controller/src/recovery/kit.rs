@@ -1,6 +1,6 @@
 //! The recovery kit: a TOML file with the recovery key, and the addresses and credentials of the backup targets.
 //!
-//! Invariants: the format is frozen, because kits lie in safes for years; no error quotes the file.
+//! Invariants: the format is frozen, because operators keep kits for years; no error quotes the file.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

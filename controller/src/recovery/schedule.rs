@@ -128,7 +128,7 @@ impl BackupScheduler {
         };
         let outcome = async {
             let (relay, is_on_controller) = self.open(state, target).await?;
-            let is_on_controllers = is_on_controller || state.is_in_own_ceph(target);
+            let is_on_controllers = is_on_controller || state.is_in_own_ceph(&target.spec);
             let stored = self.store(state, &relay, is_on_controllers, &mut attempt.newest).await;
             relay.close().await;
             stored

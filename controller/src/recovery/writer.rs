@@ -15,7 +15,7 @@ use super::layout::{ClusterBackups, PART_BYTES, TargetError, part_count, part_pa
 pub(super) struct ImageFile {
     pub(super) file: File,
     pub(super) size_bytes: u64,
-    /// Its directory in the target.
+    /// The directory in the backup target.
     pub(super) directory: String,
     /// Whether the parts that are already stored are read, and replaced if they are damaged.
     pub(super) verify: bool,

@@ -215,7 +215,11 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
                 FailoverStep::Evacuate { urn, recovery: true, .. } => ("recover", urn.to_string()),
                 FailoverStep::PoweredOff(_) => ("confirm-off", host),
                 FailoverStep::Lift => ("unfence", host),
-                FailoverStep::Lifted(_) | FailoverStep::Obstructed(..) | FailoverStep::BmcChecked { .. } => {
+                FailoverStep::CephRevoked { trouble: None, .. } => ("revoke-in-ceph", host),
+                FailoverStep::CephRevoked { .. }
+                | FailoverStep::Lifted(_)
+                | FailoverStep::Obstructed(..)
+                | FailoverStep::BmcChecked { .. } => {
                     return None;
                 }
             }

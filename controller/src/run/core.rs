@@ -129,7 +129,7 @@ fn open_keys(settings: &RunArgs, cluster_dir: &ClusterDir) -> anyhow::Result<Con
 
 impl Listeners {
     async fn bind(settings: &RunArgs, keys: &Arc<ControllerKeys>) -> anyhow::Result<Listeners> {
-        let web_tls = web_tls(&settings.certificates, keys).context("TLS configuration of the REST API")?;
+        let web_tls = web_tls(settings, keys).context("TLS configuration of the REST API")?;
         let http = bind(settings.http_listen, "the REST API", "--http-listen").await?;
         let operators = match settings.operator_listen {
             Some(address) => Some(bind(address, "operators", "--operator-listen").await?),
@@ -148,15 +148,16 @@ impl Listeners {
     }
 }
 
-fn web_tls(settings: &CertificateOptions, keys: &Arc<ControllerKeys>) -> Result<Option<WebTls>, WebTlsError> {
-    let CertificateOptions { http_tls_cert, http_tls_key, http_tls_names: names, .. } = settings;
+fn web_tls(settings: &RunArgs, keys: &Arc<ControllerKeys>) -> Result<Option<WebTls>, WebTlsError> {
+    let CertificateOptions { http_tls_cert, http_tls_key, .. } = &settings.certificates;
     if let (Some(certificate), Some(key)) = (http_tls_cert, http_tls_key) {
         return WebTls::read(certificate, key).map(Some);
     }
+    let names = settings.issued_tls_names();
     if names.is_empty() {
         return Ok(None);
     }
-    let (names, keys) = (names.clone(), keys.clone());
+    let keys = keys.clone();
     WebTls::issued(move || keys.ca.sign_web(&names, web::LIFETIME)).map(Some)
 }
 

@@ -166,10 +166,9 @@ impl Services {
             ),
             consoles: consoles.clone(),
             metrics: MetricsStore::new(settings.data_dir.join("metrics"), replica.clone(), peers.clone()),
-            watches: http::WatchLimiter::default(),
+            shares: http::Shares::new(settings.http_connections, settings.requests_per_second),
             refusals,
             assistant_calls,
-            rate_limiter: crate::rate_limit::RateLimiter::per_second(settings.requests_per_second).into(),
             statuses: settings.status_table,
             relying_party: crate::auth::RelyingParty::at(&public_url),
             public_url,
@@ -204,8 +203,7 @@ impl Services {
 
 /// Returns the public URL of the REST API, without a trailing slash.
 fn public_url(settings: &RunArgs) -> String {
-    let tls = &settings.certificates;
-    let is_tls = tls.http_tls_cert.is_some() || !tls.http_tls_names.is_empty();
+    let is_tls = settings.certificates.http_tls_cert.is_some() || !settings.issued_tls_names().is_empty();
     let scheme = if is_tls { "https" } else { "http" };
     let url = settings.public_url.clone().unwrap_or_else(|| format!("{scheme}://{}", settings.http_listen));
     url.trim_end_matches('/').to_owned()

@@ -7,12 +7,15 @@ use std::collections::BTreeSet;
 use rempart_api::workflow::Workflow;
 use rempart_api::{Kind, Urn, Verbs};
 use rempart_model::{
-    MemberEvent, Refusal, RefusalClass, SHARED_TENANT, State, VerbSet, Visibility, is_shared, message,
+    MemberEvent, Refusal, RefusalClass, SHARED_TENANT, State, VerbSet, Visibility, account_of, is_shared,
+    message,
 };
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
+use super::Service;
 use super::accounts::check_proof;
-use super::call::Call;
+use super::call::{Call, Request};
 use super::error::ServiceError;
 use crate::auth::Proof;
 
@@ -97,8 +100,8 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
         _ if urn.kind().info().verbs == Verbs::ReadOnly => {
             !call.is_write() && (state.knows(urn.tenant(), subject) || may())
         }
-        Kind::Workspace if matches!(call, Call::List { .. }) => {
-            state.visible_workspaces(subject, urn.tenant()) != Visibility::Only(BTreeSet::new())
+        Kind::Workspace | Kind::Image if matches!(call, Call::List { .. }) => {
+            visible_part(state, caller, urn) != Visibility::Only(BTreeSet::new())
         }
         // Its creator becomes the workspace's admin. The planner then checks the permission for the resource itself.
         _ if matches!(call, Call::Workflow { workflow, .. } if workflow.creates_workspace()) => {
@@ -116,6 +119,24 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
     Ok(operator)
 }
 
+/// Refuses to delete an account that the setting `operators` names, or its tenant. The next account of that name would be an operator.
+pub(super) fn check_no_operator_deleted(operators: &[String], call: &Call) -> Result<(), ServiceError> {
+    if !matches!(call, Call::Delete { .. } | Call::Workflow { workflow: Workflow::Delete(_), .. }) {
+        return Ok(());
+    }
+    let is_deleted = |account: Urn| account == *call.urn() || account.parent().as_ref() == Some(call.urn());
+    match operators.iter().find(|operator| account_of(operator).is_some_and(is_deleted)) {
+        None => Ok(()),
+        Some(operator) => Err(ServiceError::Refused(Refusal::new(
+            RefusalClass::Conflict,
+            message!(
+                "account.operator",
+                "{operator} is an operator; remove it from the setting operators of every controller first"
+            ),
+        ))),
+    }
+}
+
 pub(super) fn check_not_suspended(state: &State, tenant: &str) -> Result<(), ServiceError> {
     if state.is_suspended(tenant) {
         return Err(ServiceError::Refused(Refusal::new(
@@ -129,13 +150,34 @@ pub(super) fn check_not_suspended(state: &State, tenant: &str) -> Result<(), Ser
     Ok(())
 }
 
-/// Returns the part of a collection visible to a caller who may list it. Only workspaces are filtered.
+/// Returns the part of a collection visible to a caller who may list it. Only workspaces and images are filtered.
 pub(super) fn visible_part(state: &State, caller: &Caller, from: &Urn) -> Visibility {
     match from.kind() {
-        Kind::Workspace if from.tenant() != SHARED_TENANT => {
-            state.visible_workspaces(&caller.subject, from.tenant())
-        }
+        _ if from.tenant() == SHARED_TENANT => Visibility::All,
+        Kind::Workspace => state.visible_workspaces(&caller.subject, from.tenant()),
+        Kind::Image => state.visible_images(&caller.subject, from.tenant()),
         _ => Visibility::All,
+    }
+}
+
+impl Service {
+    /// Checks that `caller` is authorised for `call`, without executing it.
+    ///
+    /// # Errors
+    /// [`ServiceError::Forbidden`], or a fault.
+    pub async fn check_right(&self, id: Uuid, caller: Caller, call: Call) -> Result<(), ServiceError> {
+        self.catch_up_or_refuse().await?;
+        let request = Request::new(id, caller, call);
+        self.authorise(&self.inner.replica.state(), &request).map(|_| ())
+    }
+
+    /// Re-checks an earlier authorisation against this replica's local State.
+    ///
+    /// # Errors
+    /// [`ServiceError::Forbidden`], or [`ServiceError::Revoked`].
+    pub fn reauthorise(&self, caller: &Caller, call: &Call) -> Result<(), ServiceError> {
+        let state = self.inner.replica.state();
+        authorise(&state, caller, call).map(drop)
     }
 }
 

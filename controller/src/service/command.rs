@@ -115,6 +115,7 @@ impl Service {
             uid: mint(),
             host: None,
         };
+        super::sizes::check_put(&put, state.get(urn).map(|old| &**old))?;
         put.keep_extensions(state, &body.omitted.extensions);
         rempart_model::select_default_sources(state, &mut put);
         // Sealed once, here: forwarded and retried calls carry their secrets in plaintext, protected by TLS.
@@ -122,6 +123,8 @@ impl Service {
         rempart_model::check_references(state, &put)?;
         rempart_model::check_ssh_keys(state, &put)?;
         rempart_model::check_time_zone(state, &put)?;
+        rempart_model::check_sku_price(&put)?;
+        rempart_model::check_separate_ceph(state, &put)?;
         self.require_authority(state, &put)?;
         self.prepare_certificates(state.get(urn).map(|stored| &**stored), &mut put.spec)?;
         if let (Spec::Migration(spec), None) = (&put.spec, state.get(urn)) {

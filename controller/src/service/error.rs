@@ -88,6 +88,12 @@ pub enum Fault {
     /// Postgres cannot keep up.
     #[error("the leader's database cannot keep up")]
     StoreBehind,
+    /// This controller's Postgres fails, or does not respond. Only the controller that a client has called returns this.
+    #[error("the database is unavailable: {0}")]
+    StoreUnavailable(String),
+    /// This controller is still fetching audit entries and usage records. Only the controller that a client has called returns this.
+    #[error("this controller lacks a part of the history")]
+    HistoryMissing,
     /// The entry would be too large.
     #[error("the request would create a log entry of {bytes} bytes, which exceeds the limit")]
     TooLarge {
@@ -109,6 +115,11 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// Returns the fault of a Postgres that does not store the latest entries in time.
+    pub(crate) fn store_stalled() -> Fault {
+        Fault::StoreUnavailable("it has not stored the latest changes".to_owned())
+    }
+
     /// Returns whether a prompt retry with the same request id may succeed.
     pub fn is_retryable(&self) -> bool {
         matches!(

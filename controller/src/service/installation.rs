@@ -150,6 +150,8 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         overdue: &overdue,
         waiting_long: state.waiting().filter(has_waited_long).count(),
         without_backup: volumes_without_backup(state),
+        image_grants: &Vec::from_iter(state.grants_of_all_images().map(Urn::to_string)),
+        ceph_revocations: &Vec::from_iter(state.ceph_revocations()),
         held_month: state.held_month(),
         object_storage: findings::ObjectStorageFacts::of(state),
         audit_stream: state.core().audit.stream.clone(),

@@ -30,6 +30,7 @@ mod reading;
 mod restored;
 mod self_service;
 mod shared_reads;
+pub(crate) mod sizes;
 mod tpm;
 mod trace;
 mod unlock;
@@ -48,7 +49,6 @@ use rempart_api::{Kind, Phase, Provider, console, events, standing};
 use rempart_model::{Answer, ClusterVersion, Command, Envelope, Outcome, State, ViewOptions};
 use rempart_proto::raft::v1::leader_server::LeaderServer;
 use tokio::time::{Instant, timeout_at};
-use uuid::Uuid;
 
 pub use authorise::Caller;
 pub use call::{Body, Call, DeletedFilter, Page, Reply, Request};
@@ -234,6 +234,15 @@ impl Service {
         self.inner.settings.operators.iter().any(|operator| operator == subject)
     }
 
+    /// Returns the tenant that answers for the load of a request, by this replica's local state.
+    pub fn accountable_tenant(&self, subject: &str, addressed: Option<&str>) -> Option<String> {
+        self.inner.replica.state().accountable_tenant(subject, addressed)
+    }
+
+    pub(crate) fn sealer(&self) -> &Sealer {
+        &self.inner.sealer
+    }
+
     /// Returns the cluster version that this replica has reached.
     pub fn cluster_version(&self) -> ClusterVersion {
         self.inner.replica.state().core().version
@@ -242,25 +251,6 @@ impl Service {
     /// Name of the region this installation serves.
     pub fn region(&self) -> String {
         self.inner.replica.state().core().region.to_string()
-    }
-
-    /// Checks that `caller` is authorised for `call`, without executing it.
-    ///
-    /// # Errors
-    /// [`ServiceError::Forbidden`], or a fault.
-    pub async fn check_right(&self, id: Uuid, caller: Caller, call: Call) -> Result<(), ServiceError> {
-        self.catch_up_or_refuse().await?;
-        let request = Request::new(id, caller, call);
-        self.authorise(&self.inner.replica.state(), &request).map(|_| ())
-    }
-
-    /// Re-checks an earlier authorisation against this replica's local State.
-    ///
-    /// # Errors
-    /// [`ServiceError::Forbidden`], or [`ServiceError::Revoked`].
-    pub fn reauthorise(&self, caller: &Caller, call: &Call) -> Result<(), ServiceError> {
-        let state = self.inner.replica.state();
-        authorise::authorise(&state, caller, call).map(drop)
     }
 
     /// Executes a forwarded call as the leader; never forwards it again.
@@ -474,7 +464,9 @@ impl Service {
     }
 
     fn authorise(&self, state: &State, request: &Request) -> Result<bool, ServiceError> {
-        authorise::authorise(state, &request.caller, &request.call)
+        let is_operator = authorise::authorise(state, &request.caller, &request.call)?;
+        authorise::check_no_operator_deleted(&self.inner.settings.operators, &request.call)?;
+        Ok(is_operator)
     }
 }
 

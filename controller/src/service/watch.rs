@@ -7,8 +7,8 @@
 //! ```
 //!
 //! Invariants: after [`Event::Current`] a reader knows the state at that log index. It may receive duplicates and miss intermediate
-//! states, but never the latest. Permissions are checked when an event is sent. However slow, a reader holds only a log position and
-//! at most [`MAX_BATCH_ITEMS`] names here, and no State.
+//! states, but never the latest. Permissions are checked when an event is sent. However slow, a reader holds only a log position,
+//! at most [`MAX_BATCH_ITEMS`] pending names and the names that it was granted one by one, and no State.
 //!
 //! Deliberately absent: queues. A reader that falls behind the retained changes starts over.
 
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rempart_api::Urn;
-use rempart_model::{Object, SHARED_TENANT, State, canonical_tenant};
+use rempart_model::{Object, SHARED_TENANT, State, Visibility, canonical_tenant};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -91,6 +91,8 @@ pub struct Watch {
     heartbeat_at: Instant,
     /// Last views sent of individually watched resources: the reason a resource waits can change while the resource does not.
     last_sent: BTreeMap<Urn, Bytes>,
+    /// The resources that were sent of collections of which the reader sees only a part. The names of the others must stay secret.
+    shown: BTreeSet<Urn>,
 }
 
 impl Service {
@@ -108,7 +110,7 @@ impl Service {
             WatchTarget { requested_urn, call }
         };
         let now = Instant::now();
-        let watch = Watch {
+        let mut watch = Watch {
             service: self.clone(),
             caller,
             targets: urns.into_iter().map(part).collect(),
@@ -118,6 +120,7 @@ impl Service {
             last_batch_at: now - BATCH_INTERVAL,
             heartbeat_at: now + HEARTBEAT_INTERVAL,
             last_sent: BTreeMap::new(),
+            shown: BTreeSet::new(),
         };
         let state = self.inner.replica.state();
         watch.authorise(&state)?;
@@ -128,6 +131,10 @@ impl Service {
             {
                 return Err(ServiceError::not_found(&parent));
             }
+        }
+        // What an earlier connection has shown is unknown.
+        if watch.visible_parts(&state).values().any(|allowed| *allowed != Visibility::All) {
+            watch.position = WatchPosition::Idle { after: None };
         }
         Ok(watch)
     }
@@ -163,6 +170,7 @@ impl Watch {
                         None => {
                             self.position =
                                 WatchPosition::Listing { part: 0, after_name: String::new(), since: upto };
+                            self.shown.clear();
                             events.push(Event::Reset);
                         }
                         Some(changed) if !changed.urns.is_empty() => {
@@ -221,6 +229,12 @@ impl Watch {
             .try_for_each(|part| authorise::authorise(state, &self.caller, &part.call).map(drop))
     }
 
+    /// Returns what the reader may see of each watched collection.
+    fn visible_parts(&self, state: &State) -> BTreeMap<Urn, Visibility> {
+        let collections = self.targets.iter().map(|part| part.call.urn()).filter(|urn| urn.name().is_empty());
+        collections.map(|from| (from.clone(), authorise::visible_part(state, &self.caller, from))).collect()
+    }
+
     /// Returns the part that a resource belongs to. Shared catalogue entries belong to every tenant's collection.
     fn target_of(&self, urn: &Urn) -> Option<&WatchTarget> {
         let is_shared = urn.kind().info().catalogue && urn.tenant() == SHARED_TENANT;
@@ -246,7 +260,7 @@ impl Watch {
         let next_part = WatchPosition::Listing { part: index + 1, after_name: String::new(), since };
         let Call::List { from, page } = &part.call else {
             let urn = part.call.urn().clone();
-            if let event @ Event::Changed(_) = self.event(state, &urn)? {
+            if let Some(event @ Event::Changed(_)) = self.event(state, &urn, &BTreeMap::new())? {
                 events.push(event);
             }
             return Ok(next_part);
@@ -262,6 +276,9 @@ impl Watch {
             let text = self.text(state, part, object)?;
             bytes += text.len();
             events.push(Event::Changed(text));
+            if query.allowed != Visibility::All {
+                self.shown.insert(object.urn.clone());
+            }
         }
         let behind = match objects.get(events.len()) {
             Some(_) => Some(objects[events.len() - 1].urn.name().to_owned()),
@@ -281,9 +298,9 @@ impl Watch {
         upto: u64,
         events: &mut Vec<Event>,
     ) -> Result<WatchPosition, ServiceError> {
-        let mut bytes = 0;
+        let (mut bytes, visible) = (0, self.visible_parts(state));
         while let Some(urn) = urns.pop_first() {
-            let event = self.event(state, &urn)?;
+            let Some(event) = self.event(state, &urn, &visible)? else { continue };
             if let Event::Changed(text) = &event {
                 bytes += text.len();
             }
@@ -295,26 +312,34 @@ impl Watch {
         Ok(WatchPosition::Idle { after: Some(upto) })
     }
 
-    /// Returns the event for a resource's current state.
-    fn event(&mut self, state: &State, urn: &Urn) -> Result<Event, ServiceError> {
-        let Some(part) = self.target_of(urn) else { return Ok(Event::Gone(urn.clone())) };
+    /// Returns the event for a resource's current state, unless the reader must not learn its name.
+    fn event(
+        &mut self,
+        state: &State,
+        urn: &Urn,
+        visible: &BTreeMap<Urn, Visibility>,
+    ) -> Result<Option<Event>, ServiceError> {
+        let Some(part) = self.target_of(urn) else { return Ok(None) };
         let requested_urn = part.requested_urn.with_name(urn.name());
-        let object = state.get_visible(&part.call.urn().with_name(urn.name()));
-        let Some(object) = object.filter(|object| self.is_wanted(state, part, object)) else {
+        let names = match visible.get(part.call.urn()) {
+            Some(Visibility::Only(names)) => Some(names),
+            _ => None,
+        };
+        let is_partial = names.is_some();
+        let object = state
+            .get_visible(&part.call.urn().with_name(urn.name()))
+            .filter(|object| names.is_none_or(|names| names.contains(urn.name())) && is_wanted(part, object));
+        let Some(object) = object else {
             self.last_sent.remove(urn);
-            return Ok(Event::Gone(requested_urn));
+            return Ok((self.shown.remove(urn) || !is_partial).then_some(Event::Gone(requested_urn)));
         };
         let text = self.text(state, part, object)?;
         if !part.requested_urn.name().is_empty() {
             self.last_sent.insert(urn.clone(), text.clone().bytes());
+        } else if is_partial {
+            self.shown.insert(urn.clone());
         }
-        Ok(Event::Changed(text))
-    }
-
-    fn is_wanted(&self, state: &State, part: &WatchTarget, object: &Object) -> bool {
-        let Call::List { from, page } = &part.call else { return true };
-        let allowed = authorise::visible_part(state, &self.caller, from);
-        list::is_wanted(&list::Query { from, tenant: part.requested_urn.tenant(), page, allowed }, object)
+        Ok(Some(Event::Changed(text)))
     }
 
     fn text(&self, state: &State, part: &WatchTarget, object: &Arc<Object>) -> Result<Json, ServiceError> {
@@ -322,4 +347,10 @@ impl Watch {
         let sealer = &self.service.inner.sealer;
         self.service.inner.views.render(state, object, part.requested_urn.tenant(), show, sealer)
     }
+}
+
+fn is_wanted(part: &WatchTarget, object: &Object) -> bool {
+    let Call::List { from, page } = &part.call else { return true };
+    let tenant = part.requested_urn.tenant();
+    list::is_wanted(&list::Query { from, tenant, page, allowed: Visibility::All }, object)
 }

@@ -118,6 +118,7 @@ impl Service {
         for (position, call) in writes.iter().enumerate() {
             let mut add = || {
                 authorise::authorise(planner.state(), &request.caller, call)?;
+                authorise::check_no_operator_deleted(&self.inner.settings.operators, call)?;
                 let command = self.command(planner.state(), call)?;
                 planner.state().check_version(command.since())?;
                 call.kept_from(state).into_iter().for_each(|existing| planner.depend_on(existing));

@@ -117,7 +117,7 @@ fn add_context(installed: &RunArgs, url: &str, tenant: &str, token: &str) -> any
     let by_address = super::url(&installed.internal_listen.ip().to_string());
     let authorities = match &installed.certificates.http_tls_cert {
         Some(certificate) => vec![None, Some(certificate.as_path())],
-        None if installed.certificates.http_tls_names.is_empty() => vec![None],
+        None if installed.issued_tls_names().is_empty() => vec![None],
         None => vec![Some(Path::new(PUBLIC_CA))],
     };
     let write = |server: &str, authority: Option<&Path>| {

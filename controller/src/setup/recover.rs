@@ -100,6 +100,7 @@ fn adopt(settings: &mut Table, mut saved: Table, address: IpAddr) {
         // A proxy provided TLS, and is lost too. The defaults serve it directly.
         saved.remove("http-listen");
         saved.remove("public-url");
+        saved.remove("http-plain");
     }
     for key in LISTENERS {
         if let Some(Value::String(text)) = saved.get_mut(key)

@@ -8,12 +8,14 @@ use rempart_api::{Kind, Urn};
 use rempart_model::{Object, State, UsageRecord};
 use uuid::Uuid;
 
-use super::{StatementScope, Statements, fault};
+use super::{StatementScope, Statements};
 use crate::service::{Fault, ServiceError};
 use crate::store::UsageSearch;
 
 /// The maximum number of records in a page.
 const PAGE_RECORDS: u16 = 1000;
+/// The size of labels at which a page ends.
+const PAGE_LABEL_BYTES: usize = 1 << 20;
 
 /// A cursor over the records of a month.
 pub(super) struct Records {
@@ -21,6 +23,8 @@ pub(super) struct Records {
     state: Arc<State>,
     /// `None` once all stored records have been read.
     search: Option<UsageSearch>,
+    /// The number of rows to ask for. It follows the length of the last page, so that Postgres sends few rows in vain.
+    limit: u32,
     /// Stored records that have been read but not returned, the next one last.
     stored: Vec<UsageRecord>,
     /// The resources whose open intervals have not been returned, each with the uid of its tenant; the next one last.
@@ -36,7 +40,14 @@ impl Records {
     ) -> Records {
         let period_ms = scope.month.start().unix_ms()..scope.month.end().unix_ms();
         let search = Some(UsageSearch::new(tenants, period_ms, scope.state.applied_index()));
-        Records { source, state: scope.state.clone(), search, stored: Vec::new(), open: Vec::new() }
+        Records {
+            source,
+            state: scope.state.clone(),
+            search,
+            limit: PAGE_RECORDS.into(),
+            stored: Vec::new(),
+            open: Vec::new(),
+        }
     }
 
     /// Returns the cursor over all usage of the scope's tenants.
@@ -71,8 +82,12 @@ impl Records {
             self.read_stored().await?;
         }
         let mut page = Vec::new();
+        let mut label_bytes = 0;
         // When the stored records run out, the next ones in Postgres may precede the next open interval.
-        while page.len() < usize::from(PAGE_RECORDS) && (self.search.is_none() || !self.stored.is_empty()) {
+        while page.len() < usize::from(PAGE_RECORDS)
+            && label_bytes < PAGE_LABEL_BYTES
+            && (self.search.is_none() || !self.stored.is_empty())
+        {
             let stored = self.stored.last().map(|record| (record.tenant_uid, record.uid));
             // A resource's open interval follows all its records.
             let open = self
@@ -83,6 +98,7 @@ impl Records {
             else {
                 break;
             };
+            label_bytes += record.labels.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
             page.push(record);
         }
         Ok(Some(page).filter(|page| !page.is_empty()))
@@ -91,8 +107,9 @@ impl Records {
     async fn read_stored(&mut self) -> Result<(), ServiceError> {
         let Some(search) = &mut self.search else { return Ok(()) };
         let _turn = self.source.turn.acquire().await;
-        let rows = self.source.store.search_usage(search, PAGE_RECORDS.into()).await.map_err(fault)?;
-        match rows.last().filter(|_| rows.len() == usize::from(PAGE_RECORDS)) {
+        let rows = self.source.store.search_usage(search, self.limit).await?;
+        self.limit = u32::try_from(2 * rows.len()).unwrap_or(u32::MAX).min(PAGE_RECORDS.into());
+        match rows.last() {
             Some(last) => search.continue_after(last),
             None => self.search = None,
         }

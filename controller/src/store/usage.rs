@@ -5,6 +5,7 @@
 
 use std::ops::{Range, RangeInclusive};
 
+use futures::{Stream, TryStreamExt as _};
 use sqlx::PgConnection;
 use tokio::time::timeout;
 use uuid::Uuid;
@@ -12,6 +13,9 @@ use uuid::Uuid;
 use super::commit::column;
 use super::rows::{UsageKey, UsageRow};
 use super::{COMMIT_TIMEOUT, OpenDatabase, Store, StoreError};
+
+/// The size at which a page of records ends. Records of 0.5.0 can have 200 KiB of labels each.
+const PAGE_BYTES: usize = 1 << 20;
 
 /// A search for the records that overlap a period.
 #[derive(Debug, Clone)]
@@ -44,6 +48,23 @@ fn row_of((log_index, ordinal, tenant_uid, uid, from_ms, to_ms, body): Columns) 
     UsageRow { key: UsageKey { log_index, ordinal }, tenant_uid, uid, from_ms, to_ms, body }
 }
 
+/// Collects rows until they fill a page.
+async fn read_page(
+    rows: impl Stream<Item = Result<Columns, sqlx::Error>>,
+) -> Result<Vec<UsageRow>, sqlx::Error> {
+    let mut rows = std::pin::pin!(rows);
+    let mut page = Vec::new();
+    let mut bytes = 0;
+    while bytes < PAGE_BYTES
+        && let Some(columns) = rows.try_next().await?
+    {
+        let row = row_of(columns);
+        bytes += row.body.len();
+        page.push(row);
+    }
+    Ok(page)
+}
+
 /// Inserts records, except those that an interrupted backfill has already stored.
 pub(super) async fn insert(connection: &mut PgConnection, rows: &[&UsageRow]) -> Result<(), sqlx::Error> {
     if rows.is_empty() {
@@ -69,14 +90,14 @@ pub(super) async fn insert(connection: &mut PgConnection, rows: &[&UsageRow]) ->
 }
 
 impl Store {
-    /// Returns at most `limit` usage records in log order, from the key `first` up to those of the entry `last`. The caller must know
-    /// that the range has no gap.
+    /// Returns at most `limit` usage records in log order, from the key `first` up to those of the entry `last`. Large records make the
+    /// page shorter, so only an empty one is the last. The caller must know that the range has no gap.
     ///
     /// # Errors
     /// If Postgres cannot be read.
     pub async fn usage(&self, first: UsageKey, last: u64, limit: u32) -> Result<Vec<UsageRow>, StoreError> {
         let OpenDatabase { session, readers, .. } = self.opened()?;
-        let rows: Vec<Columns> = sqlx::query_as(
+        let rows = sqlx::query_as(
             "SELECT log_index, ordinal, tenant_uid, uid, from_ms, to_ms, body::text FROM usage_record \
              WHERE (log_index, ordinal) >= ($1, $2) AND log_index <= $3 ORDER BY log_index, ordinal LIMIT $4",
         )
@@ -84,20 +105,18 @@ impl Store {
         .bind(first.ordinal)
         .bind(i64::try_from(last).unwrap_or(i64::MAX))
         .bind(i64::from(limit))
-        .fetch_all(readers)
-        .await
-        .map_err(session.endpoint().failed("read usage records"))?;
-        Ok(rows.into_iter().map(row_of).collect())
+        .fetch(readers);
+        read_page(rows).await.map_err(session.endpoint().failed("read usage records"))
     }
 
-    /// Returns the next page of a search, ordered by tenant, resource and time.
+    /// Returns the next page of a search, ordered by tenant, resource and time. Only an empty page is the last.
     ///
     /// # Errors
     /// If Postgres cannot be read.
     pub async fn search_usage(&self, search: &UsageSearch, limit: u32) -> Result<Vec<UsageRow>, StoreError> {
         let OpenDatabase { session, readers, .. } = self.opened()?;
         let (tenant_uid, uid, to_ms) = search.after;
-        let rows: Vec<Columns> = sqlx::query_as(
+        let rows = sqlx::query_as(
             "SELECT log_index, ordinal, tenant_uid, uid, from_ms, to_ms, body::text FROM usage_record \
              WHERE (tenant_uid, uid, to_ms) > ($1, $2, $3) AND tenant_uid <= $4 AND to_ms > $5 AND from_ms < $6 AND log_index <= $7 \
              ORDER BY tenant_uid, uid, to_ms LIMIT $8",
@@ -110,10 +129,8 @@ impl Store {
         .bind(search.period_ms.end)
         .bind(i64::try_from(search.last_index).unwrap_or(i64::MAX))
         .bind(i64::from(limit))
-        .fetch_all(readers)
-        .await
-        .map_err(session.endpoint().failed("search the usage records"))?;
-        Ok(rows.into_iter().map(row_of).collect())
+        .fetch(readers);
+        read_page(rows).await.map_err(session.endpoint().failed("search the usage records"))
     }
 
     /// Stores usage records from another replica or from a backup. Repeating the call has no effect.

@@ -53,8 +53,9 @@ spec:
             {{- range $key := list "server" "serviceAccount" "privateKeyId" "workspace" "cluster" }}
             - {{ printf "--%s=%v" (kebabcase $key) (required (printf "Set rempart.%s." $key) (get $rempart $key)) | quote }}
             {{- end }}
-          {{- if .Values.kubernetes.host }}
           env:
+            - { name: REMPART_ALLOW_PLAIN_HTTP, value: {{ $rempart.allowPlainHttp | quote }} }
+          {{- if .Values.kubernetes.host }}
             - { name: KUBERNETES_SERVICE_HOST, value: {{ .Values.kubernetes.host | quote }} }
             - { name: KUBERNETES_SERVICE_PORT, value: {{ .Values.kubernetes.port | quote }} }
           {{- end }}

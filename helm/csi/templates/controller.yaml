@@ -43,6 +43,8 @@ spec:
             {{- range $key := list "server" "serviceAccount" "privateKeyId" "workspace" "cluster" }}
             - {{ printf "--%s=%v" (kebabcase $key) (required (printf "Set rempart.%s." $key) (get $rempart $key)) | quote }}
             {{- end }}
+          env:
+            - { name: REMPART_ALLOW_PLAIN_HTTP, value: {{ $rempart.allowPlainHttp | quote }} }
           resources: { requests: { cpu: 10m, memory: 32Mi } }
           securityContext: {{ include "csi.confined" . }}
           volumeMounts:

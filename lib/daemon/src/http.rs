@@ -43,6 +43,8 @@ pub struct ListenerLimits {
     pub connections: usize,
     /// Time allowed from the start of a connection, or the previous response, to the end of the next request head.
     pub header_timeout: Duration,
+    /// Time after which a connection is closed if its client accepts no more data, in milliseconds.
+    pub send_timeout_ms: u32,
     /// Maximum number of header fields in a request.
     pub fields: usize,
     /// Maximum size of a request head in bytes.
@@ -59,6 +61,7 @@ impl ListenerLimits {
             listener,
             connections: 4096,
             header_timeout: Duration::from_secs(30),
+            send_timeout_ms: 120_000,
             fields: 64,
             head_bytes: 64 << 10,
             grace: Duration::from_secs(2),
@@ -157,6 +160,8 @@ where
         };
         // Responses are small and latency matters.
         let _ = stream.set_nodelay(true);
+        // A client that stops reading would otherwise keep its connection, and the rest of its response, for ever.
+        let _ = rustix::net::sockopt::set_tcp_user_timeout(&stream, limits.send_timeout_ms);
         let (http, service, handshake) = (http.clone(), service.clone(), handshake.clone());
         let (mut stop, open, name) = (stop.clone(), ConnectionGauge::new(open.clone()), limits.listener);
         let registration = Arc::new(Registration::register(&idle));

@@ -1,4 +1,4 @@
-# The nodes' user data. Everyone who can read an instance can read it, so it holds no secret but the short-lived join token.
+# The nodes' user data. Everyone who may change an instance can read it, so it holds no secret but the short-lived join token.
 
 locals {
   kubeadm_api = "kubeadm.k8s.io/v1beta4"

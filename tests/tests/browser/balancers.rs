@@ -196,9 +196,10 @@ async fn route_is_added_and_changed(fixture: &Fixture) {
     browser.fill("Host header", "api.example").await;
     browser.fill("Check over TLS", "").await;
     scroll_to(browser, "dialog[open] details").await;
-    browser.sees("a gRPC call may be repeated").await;
     browser.click("CLI, API and Terraform").await;
     browser.sees("add-route web shop.example/api --member=a --member=b --target-port=9000 --member-http2 --no-member-tls").await;
+    // Debian 12 has no HAProxy for it.
+    browser.fill("HTTP/2 (gRPC)", "").await;
     fixture.confirm("Add route").await;
     scroll_to(browser, ".route-name").await;
     browser.sees("HTTPS 9000 api.example/ready every 10 s").await;
@@ -218,7 +219,7 @@ async fn route_is_added_and_changed(fixture: &Fixture) {
     let port = frontends(fixture).await[2].take();
     let target = &port["http"]["routes"][0]["target"];
     assert!(port["target"]["members"].to_string().contains("nics/b"), "{port}");
-    assert!(target["members"][0].is_null() && target["tls"].is_null() && target["http2"] == true, "{port}");
+    assert!(target["members"][0].is_null() && target["tls"].is_null() && target["http2"].is_null(), "{port}");
 }
 
 /// Waits for an element and brings it into view, for the screenshots.

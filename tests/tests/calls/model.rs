@@ -218,7 +218,10 @@ impl Model {
             }
             Operation::List { limit, labels } => self.pages(call, *limit, labels).map(Expected::Pages),
             Operation::Put(text) | Operation::Create(text) => {
-                let sent = parse_body(urn, text)?;
+                let mut sent = parse_body(urn, text)?;
+                if let (Operation::Put(_), Some(old)) = (&call.operation, self.state.get(urn)) {
+                    sent.spec = with_kept_safeguards(&sent.spec, text, &old.spec);
+                }
                 let mut put = PutCommand {
                     urn: urn.clone(),
                     if_unmodified_since: call.version,
@@ -384,6 +387,18 @@ impl Model {
             reader: Some(caller),
         }
     }
+}
+
+/// Returns `spec` with the safeguards of `old` that the request `text` omits.
+fn with_kept_safeguards(spec: &Spec, text: &str, old: &Spec) -> Spec {
+    let request = serde_json::from_str(text).expect("it has been parsed");
+    let (mut merged, stored) = (spec.to_json(), old.to_json());
+    for field in rempart_api::safeguards::OmittedSafeguards::of(spec.kind(), &request).fields {
+        if let Some(value) = stored.get(&field) {
+            merged[field] = value.clone();
+        }
+    }
+    Spec::parse(spec.kind(), &merged).expect("a spec")
 }
 
 /// Parses a body according to the API contract: metadata is ignored unless it contradicts the path.

@@ -125,6 +125,14 @@ fn dependence_report_works_offline_and_verifies() {
     std::fs::write(user.home.join("bill.csv"), bill.replace("75", "74")).expect("written");
     let output = user.run("dependence verify report.html bill.csv");
     assert!(output.code == Some(1) && output.stdout.contains("/pictures/0/foreign/amount"), "{output:?}");
+    std::fs::write(user.home.join("ledger.csv"), "Supplier,Amount,Currency\nAmazon Web Services,74,EUR\n")
+        .expect("written");
+    user.fails(USAGE, "dependence bill.csv ledger.csv", &["may count twice", "--allow-overlap"]);
+    user.succeeds("dependence bill.csv ledger.csv --allow-overlap");
+    let list = "Supplier,Amount,Currency\nAdobe,70,EUR\nHetzner,25,EUR\nTotal general,100,EUR\n";
+    std::fs::write(user.home.join("list.csv"), list).expect("written");
+    user.fails(USAGE, "dependence list.csv", &["line 4", "--count-doubtful-rows"]);
+    user.succeeds("dependence list.csv --count-doubtful-rows");
     user.fails(USAGE, "dependence none.csv", &["none.csv", "file not found"]);
     let output = user.run("dependence verify report.html none.csv --language fr");
     assert!(

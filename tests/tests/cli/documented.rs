@@ -169,7 +169,7 @@ async fn documented_curl_upload_creates_an_image() {
     alice.succeeds("create workspace demo");
     let script = code_block("docs/using/images.md", "Over HTTP:").join("\n");
     let script = script
-        .replace("http://cloud.example:8080", &fixture.cluster.layout.url(1))
+        .replace("https://cloud.example:8080", &fixture.cluster.layout.url(1))
         .replace("curl ", "curl --fail-with-body -sS --noproxy '*' ");
     let mut shell = std::process::Command::new("bash");
     shell.args(["-ec", &format!("qemu-img create -q -f qcow2 debian.qcow2 64M\n{script}")]);

@@ -63,17 +63,21 @@ pub(crate) async fn hung_database_transfers_leadership(bench: &Fixture) {
         }
     };
     signal(Signal::STOP);
-    // Each write is 700 KB, and the backlog limit is 48 MiB.
-    let annotations: BTreeMap<String, String> =
-        (0..700).map(|number| (format!("a{number}"), "x".repeat(1000))).collect();
-    let body = json!({ "annotations": annotations, "spec": { "sizeGB": 5, "skuRef": "skus/le500" } });
+    // Each write is 240 KB, and the backlog limit is 48 MiB.
+    let resources = Vec::from_iter((0..960).map(|number| format!("instances/{number:x>240}")));
+    let permissions = Vec::from_iter(
+        resources
+            .chunks(240)
+            .map(|resources| json!({ "provider": "seca.compute", "resources": resources, "verb": ["get"] })),
+    );
+    let body = json!({ "spec": { "permissions": permissions } });
     let (began, mut written) = (Instant::now(), 0);
     let new_leader = loop {
         // Write concurrently, because each write is delayed once the backlog reaches 16 MiB.
         let mut writes = JoinSet::new();
         for writer in 0..8 {
             let (alice, body) = (alice.clone(), body.clone());
-            let urn = volume(&format!("heavy-{writer}"));
+            let urn = Urn::in_tenant(Kind::Role, volume("heavy").tenant(), &format!("heavy-{writer}"));
             writes
                 .spawn(async move { alice.call_with_failover(victim, Method::PUT, &urn, Some(&body)).await });
         }
@@ -85,7 +89,7 @@ pub(crate) async fn hung_database_transfers_leadership(bench: &Fixture) {
         if leader != victim {
             break leader;
         }
-        assert!(written < 200, "controller {victim} leads on");
+        assert!(written < 600, "controller {victim} leads on");
     };
     eprintln!(
         "with a database that hangs, {new_leader} leads instead of {victim} after {written} writes and {:?}",

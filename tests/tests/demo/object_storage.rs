@@ -53,7 +53,7 @@ async fn guest_uses_s3_but_cannot_reach_the_admin_api() {
     // Hosts back up into the gateway, for the operator and for the tenant, although its address and its authority are private.
     let destination = |kind: &str, context: &str| {
         let spec = r#"{place: "s3://photos/\($kind)", endpoint: env.AWS_ENDPOINT_URL_S3, accessKeyId: env.AWS_ACCESS_KEY_ID,
-            secretAccessKey: env.AWS_SECRET_ACCESS_KEY}"#;
+            secretAccessKey: env.AWS_SECRET_ACCESS_KEY, sameDisk: true}"#;
         format!(
             "jq -n --arg kind {kind} '{{metadata: {{kind: $kind, name: \"s3\"}}, spec: {spec}}}' | rempart --context {context} apply -f -"
         )

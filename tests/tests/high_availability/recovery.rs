@@ -36,6 +36,11 @@ async fn local_volume_is_recovered_from_its_backup() {
         }
     })
     .await;
+    let user = format!("client.rempart-{}", dead.name());
+    rempart_tests::until("its cephx user to be removed", WAIT_TIMEOUT, || {
+        !site.run("ceph", "auth ls").contains(&user)
+    })
+    .await;
     site.scenario.start_writing();
     assert!(site.scenario.stop_writing(), "the guest lost its connection");
 }

@@ -30,7 +30,10 @@ def report(**fields):
 class Mailboxes:
     async def handle_RCPT(self, server, session, envelope, address, options):
         if address.startswith("nobody@"):
-            return "550 mailbox unknown on internal-mail-host"
+            return "550 5.1.1 mailbox unknown on internal-mail-host"
+        if address.startswith("relayed@") and address not in seen:
+            seen.add(address)
+            return "554 5.7.1 relay access denied"
         envelope.rcpt_tos.append(address)
         return "250 OK"
 

@@ -293,7 +293,7 @@ pub(crate) fn samples() -> Vec<Sample> {
         sample(
             in_workspace(Kind::BackupBucket, "item"),
             json!({ "place": "s3://mine", "endpoint": "https://a.example", "accessKeyId": "a", "secretAccessKey": "s" }),
-            json!({ "place": "s3://mine", "endpoint": "https://b.example", "accessKeyId": "b", "secretAccessKey": "s", "region": "r" }),
+            json!({ "place": "s3://mine", "endpoint": "https://b.example", "accessKeyId": "b", "secretAccessKey": "s", "region": "r", "sameDisk": true }),
         ),
         sample(
             in_workspace(Kind::BackupSchedule, "other"),

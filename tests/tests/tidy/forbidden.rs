@@ -172,6 +172,7 @@ const MAY_SLEEP: Exceptions = &[
     ("tests/runner/src/supervisor.rs", "the time limit of a test"),
     ("demo/src/directory.rs", "polls until the children of a killed command release the lock"),
     ("demo/src/processes.rs", "polls until the signalled processes have exited"),
+    ("lib/daemon/src/http/tests.rs", "polls for the reset of a connection that the kernel closes silently"),
     ("lib/lab/src/wait.rs", "`until`: the one loop of the cross-crate tests"),
     (
         "tests/tests/bench/fleet/burst.rs",

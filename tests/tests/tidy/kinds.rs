@@ -15,7 +15,7 @@ const FOREIGN_KINDS: Exceptions = &[
     // Indexes, permissions, capacity, deadlines and the versions of later fields.
     (
         "core",
-        "AddressPool Backup BackupSchedule BackupTarget Image InstanceSku InternetGateway LoadBalancer Migration Model",
+        "AddressPool Backup BackupBucket BackupSchedule BackupTarget Image InstanceSku InternetGateway LoadBalancer Migration Model",
     ),
     (
         "core",
@@ -25,10 +25,10 @@ const FOREIGN_KINDS: Exceptions = &[
         "core",
         "NatGateway ObjectGateway ObjectStorageAccount ProviderNetwork Subnet TokenRevocation User WorkspaceQuota",
     ),
-    // SKUs can have a price, the variants of some items can be checked, and budgets exempt the snapshots of exports.
-    ("billing", "Backup BackupTarget InstanceSku PublicIp Snapshot StorageSku"),
-    // A workspace contains networks.
-    ("iam", "Network"),
+    // SKUs can have a price, the variants of some items can be checked, and budgets exempt exports and the replacements of lost instances.
+    ("billing", "Backup BackupTarget InstanceSku Nic PublicIp Snapshot StorageSku"),
+    // A workspace contains networks, and an invitation grants images.
+    ("iam", "Image Network"),
     // Endpoints answer the challenges of their certificates.
     ("network", "ModelEndpoint"),
     // Guests can reach the object gateway.
@@ -45,7 +45,7 @@ const FOREIGN_KINDS: Exceptions = &[
     ("inference", "Certificate Nic PublicIp SecurityGroup"),
     // Released checks and effects whose order is frozen, and the commands for members.
     ("apply", "Backup BackupBucket BackupTarget InstanceSku Model NetworkSku Role RoleAssignment Snapshot"),
-    ("apply", "StorageSku Subnet User"),
+    ("apply", "Image StorageSku Subnet User"),
     // Accounts that wait for a lost gateway end with it.
     ("apply", "ObjectGateway"),
     // These combine the features.

@@ -42,7 +42,7 @@ const PINS: &[PinnedPhrase] = &[
     ),
     ("block.csi.rempart", "kubernetes/src/", KUBERNETES),
     ("rempart://{}/{}/", "kubernetes/src/", KUBERNETES),
-    ("kubernetes-cluster", "kubernetes/src/", KUBERNETES),
+    ("kubernetes-cluster", "api/src/", KUBERNETES),
     ("kubernetes.cluster-uid", "kubernetes/src/", KUBERNETES),
     ("kubernetes.created-as", "kubernetes/src/", KUBERNETES),
     ("kubernetes.service", "kubernetes/src/", KUBERNETES),

@@ -37,10 +37,10 @@ async fn blobs_survive_replacing_the_only_controller() {
     let (alice, operator) = (client(&fixture, 1, "alice"), client(&fixture, 1, "operator"));
     // Write enough to compact the log, so that a new controller gets a snapshot, which has no audit trail.
     let notes: serde_json::Map<_, _> =
-        (0..20).map(|key| (format!("n{key}"), json!("x".repeat(1000)))).collect();
+        (0..16).map(|key| (format!("n{key}"), json!("x".repeat(1000)))).collect();
     let workspace = Urn::in_tenant(Kind::Workspace, "acme", "w");
     let mut written = None;
-    for number in 0..100 {
+    for number in 0..125 {
         let body = json!({ "annotations": notes, "labels": { "round": format!("r{number}") } });
         written = alice.put(&workspace, &body).await.expect("accepted").1.metadata.resource_version;
     }

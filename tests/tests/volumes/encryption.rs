@@ -69,16 +69,16 @@ async fn encrypted_volume_data_never_appears_in_plaintext() {
     let found = plaintext_files(&data_dir.join("volumes"));
     assert!(is_plaintext(&found), "{found:?}");
 
-    // A copy of a snapshot, and a volume from a backup, have keys of their own.
+    // A copy of a snapshot, and a volume from a backup, stay encrypted whatever their SKU, with keys of their own.
     take_snapshot(&mut lab, "s", json!({ "blockStorageRef": "block-storages/data" }), None).await;
-    let from_snapshot = json!({ "extensions": { "rempart.storage/snapshot": "s" } });
-    encrypted(&lab, "copy", from_snapshot).await;
+    let with_plain_sku = |extension: &str, source: &str| json!({ "spec": { "skuRef": "skus/le500" }, "extensions": { extension: source } });
+    encrypted(&lab, "copy", with_plain_sku("rempart.storage/snapshot", "s")).await;
     let backup_dir = create_backup_target(&lab.operator, "nas").await;
     let backup = Urn::in_workspace(Kind::Backup, "acme", "w", "b");
     let of_data = json!({ "spec": { "blockStorageRef": "block-storages/data" } });
     lab.alice.put(&backup, &of_data).await.expect("accepted");
     lab.wait_until_active(&backup).await;
-    encrypted(&lab, "back", json!({ "extensions": { "rempart.storage/backup": "b" } })).await;
+    encrypted(&lab, "back", with_plain_sku("rempart.storage/backup", "b")).await;
     let all = ["data", "plain", "copy", "back"];
     lab.alice.put(&instance("vm"), &lab.instance_body("vm", disks(&all))).await.expect("accepted");
     lab.wait_until_active(&instance("vm")).await;

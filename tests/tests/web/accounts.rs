@@ -258,6 +258,7 @@ async fn an_owner_invites_colleagues_and_automates_without_an_operator() {
         carol.post("/providers/rempart.identity/v1/tenants/acme/members", &unlimited).await.status,
         422
     );
+    terminal.fails(&invite("Zoé --image missing"), "missing");
     let [for_zoe, for_dave] = ["Zoé", "Dave --no-images"].map(|name| terminal.succeeds(&invite(name)));
     terminal.fails(&invite("Eve"), "limit");
     terminal.fails(&invite(&"x".repeat(129)), "NAME: must have");
@@ -267,8 +268,8 @@ async fn an_owner_invites_colleagues_and_automates_without_an_operator() {
     assert_eq!(zoe.post("/session/memberships", &secret_of(&for_dave)).await.status, 409);
     let (mut dave, _) = fixture.accept(&fixture.operate("user invite dave"), VERIFIED).await;
     assert_eq!(dave.post("/session/memberships", &secret_of(&for_dave)).await.status, 200);
-    for (browser, name, images, afterwards) in [(zoe, "zoé", 200, 401), (dave, "Dave", 403, 403)] {
-        assert_eq!(browser.get("/providers/seca.storage/v1/tenants/acme/images").await.status, images);
+    for (browser, name, afterwards) in [(zoe, "zoé", 401), (dave, "Dave", 403)] {
+        assert_eq!(browser.get("/providers/seca.storage/v1/tenants/acme/images").await.status, 403);
         assert_eq!(browser.get(&format!("{WORKSPACES}/shop")).await.status, 200);
         assert_eq!(browser.get(&format!("{WORKSPACES}/private")).await.status, 403);
         terminal.succeeds(&format!("member remove {name} --yes"));

@@ -14,7 +14,7 @@ use crate::{CephError, files, monitors};
 
 pub(super) const CONFIG_DIR: &str = "/etc/ceph";
 pub(super) const CONFIG: &str = "/etc/ceph/ceph.conf";
-pub(super) const ADMIN_KEYRING: &str = "/etc/ceph/ceph.client.admin.keyring";
+pub(crate) const ADMIN_KEYRING: &str = "/etc/ceph/ceph.client.admin.keyring";
 pub(super) const MONITORS_DIR: &str = "/var/lib/ceph/mon";
 pub(super) const OSDS_DIR: &str = "/var/lib/ceph/osd";
 

@@ -28,6 +28,11 @@ pub(super) fn is_run_by_systemd(host: &HostConfig) -> bool {
     host.mounts_of == 1 && Path::new("/run/systemd/system").exists()
 }
 
+/// Returns whether the installed HAProxy never makes a client repeat a gRPC call that a member has received. Blocks.
+pub fn proxy_supports_grpc() -> bool {
+    run(Command::new(PROGRAM).args(["-cc", "version_atleast(3.0)"]), "").is_ok()
+}
+
 /// The process in one front, whether or not it runs.
 pub(super) struct ProxyProcess {
     directory: PathBuf,

@@ -45,7 +45,7 @@ pub(super) async fn run(session: &Session<'_>, new: &NewImage) -> Result<()> {
     let view = session.get(source).await?;
     if view.status.as_ref().is_some_and(|status| status["encrypted"] == true) {
         return Err(Failure::usage(format!("{} is encrypted, but images are not", full_name(source))).next(
-            "To create an image anyway, first copy it to an unencrypted SKU: rempart snapshot copy --help",
+            "To create an image anyway, first make an unencrypted copy: rempart snapshot copy NAME NEW --decrypt --sku SKU",
         ));
     }
     let copy = session.urn(Kind::BlockStorage, &format!("{}-for-image", new.to))?;

@@ -40,19 +40,19 @@ fn options_override_environment_which_overrides_context() {
 
 #[test]
 fn context_token_is_never_sent_to_another_server() {
-    let alone = settings(None, &[("REMPART_SERVER", "http://evil.example")]).unwrap();
+    let alone = settings(None, &[("REMPART_SERVER", "https://evil.example")]).unwrap();
     assert_eq!(alone.token, TokenSource::Missing);
     assert_eq!(alone.tenant, None);
-    assert!(settings(Some("a"), &[("REMPART_SERVER", "http://evil.example")]).is_err());
+    assert!(settings(Some("a"), &[("REMPART_SERVER", "https://evil.example")]).is_err());
     let same = settings(Some("a"), &[("REMPART_SERVER", "https://a.example")]).unwrap();
     assert_eq!(same.token, TokenSource::Context(Secret("ta".to_owned())));
-    let own = settings(None, &[("REMPART_SERVER", "http://x:1"), ("REMPART_TOKEN", "tx")]).unwrap();
+    let own = settings(None, &[("REMPART_SERVER", "https://x:1"), ("REMPART_TOKEN", "tx")]).unwrap();
     assert_eq!(own.token, TokenSource::Environment(Secret("tx".to_owned())));
 }
 
 #[test]
 fn server_urls_and_tokens_are_validated() {
-    for valid in ["http://h", "https://h:8443/", "http://[::1]:80/base"] {
+    for valid in ["http://localhost", "https://h:8443/", "http://[::1]:80/base"] {
         assert!(check_server(valid).is_ok(), "{valid}");
     }
     for bad in ["h:80", "ftp://h", "http://", "http://u:p@h", "http://h/?q", "http://h /"] {
@@ -62,16 +62,6 @@ fn server_urls_and_tokens_are_validated() {
     for bad in ["", " ", "a b", "a\nb", "é"] {
         let failure = check_token(bad).unwrap_err();
         assert!(bad.trim().is_empty() || !failure.text.contains(bad), "{}", failure.text);
-    }
-    for (server, exposed) in [
-        ("http://127.0.0.1:8081", false),
-        ("http://localhost", false),
-        ("http://[::1]:1", false),
-        ("http://10.0.0.1", true),
-        ("http://127.0.0.1.example", true),
-        ("https://h", false),
-    ] {
-        assert_eq!(is_exposed(server), exposed, "{server}");
     }
 }
 

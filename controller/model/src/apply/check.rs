@@ -11,6 +11,7 @@ use rempart_api::hardware::{PROFILE, SMBIOS_UUID, WATCHDOG};
 use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::sku::DEFAULT;
 use rempart_api::snapshot::COPIED_FROM;
+use rempart_api::storage::DECRYPT;
 use rempart_api::storage::{BANDWIDTH, ENCRYPTION, LIMITS, POOL};
 use rempart_api::{ErrorCode, Kind, Parts, Reference, StringMap, Urn, provider_network};
 
@@ -97,6 +98,9 @@ impl Tx {
         let is_known = |key: &&String| {
             operators
                 || copies && starts.contains(&key.as_str())
+                || *key == DECRYPT
+                    && copies
+                    && self.state.core.version >= ClusterVersion::WITH_INHERITED_ENCRYPTION
                 || identity.contains(&key.as_str())
                 || of_tpm.contains(&key.as_str())
                 || *key == FAILOVER && has_failover
@@ -110,7 +114,7 @@ impl Tx {
                 || *key == KEPT && self.state.core.version >= ClusterVersion::WITH_KEPT_SAFEGUARDS
         };
         for key in put.extensions.keys().filter(|key| !operators && is_known(key)) {
-            let is_switch = [DELETION_PROTECTION, WATCHDOG].contains(&key.as_str());
+            let is_switch = [DELETION_PROTECTION, WATCHDOG, DECRYPT].contains(&key.as_str());
             if is_switch && !["on", "off"].contains(&put.extensions[key].as_str()) {
                 faults.push(FieldError::extension(
                     key,

@@ -59,6 +59,7 @@ impl Tx {
             .with_code(ErrorCode::UsedBy, users));
         }
         old.spec.rules().check_deletion(self, &old)?;
+        self.keep_tokens_revoked(&delete.urn);
         let mut object = (*old).clone();
         object.deleted_at = Some(self.now);
         object.count_request(self.now);
@@ -70,6 +71,7 @@ impl Tx {
             }
             Detail::Volume(volume) => volume.work.change(object.resource_version),
             Detail::Backup(backup) => self.admit_backup_deletion(backup),
+            Detail::Host(host) if !host.is_revoked() => self.begin_ceph_revocation(delete.urn.name(), host),
             Detail::Image(image) => {
                 if let Some(volume) = image.source.take() {
                     self.end_capture(volume, object.uid);
@@ -93,6 +95,7 @@ impl Tx {
             self.forget_snapshots_of(&delete.urn);
         }
         self.finish_deletion(&delete.urn);
+        self.revoke_grants(&delete.urn);
         if matches!(delete.urn.kind(), Kind::BackupTarget | Kind::BackupBucket) {
             self.abandon_target(&delete.urn);
         }

@@ -19,6 +19,7 @@ use crate::core::refusal::{Refusal, RefusalClass};
 use crate::core::spec::Spec;
 use crate::core::state::canonical_tenant;
 use crate::core::tx::Tx;
+use crate::iam::grants::image_assignment;
 use crate::iam::users::SecretKind;
 
 impl Tx {
@@ -35,9 +36,14 @@ impl Tx {
                 self.check_invitation(&tenant, role, workspaces, *limit)?;
                 self.create_invited(account, Some(tenant.uid))?;
                 let assignment = Urn::in_tenant(Kind::RoleAssignment, tenant.urn.name(), &account.name);
+                let for_images = image_assignment(&assignment);
                 self.assign_invited(account, assignment, *assignment_uid, role, workspaces)?;
-                if let Some(access) = image_access {
-                    self.grant_image_access(account, tenant.urn.name(), access)?;
+                match image_access {
+                    Some(access) if access.images.is_empty() => {
+                        self.grant_all_images(account, for_images, access)?
+                    }
+                    Some(access) => self.grant_images(account, for_images, access)?,
+                    None => {}
                 }
             }
             MemberEvent::Join { user, digest } => {
@@ -125,23 +131,35 @@ impl Tx {
         self.create(&put, None).map(drop)
     }
 
-    /// Lets an account read the tenant's images. They are outside every workspace, so a role in workspaces does not cover them.
-    fn grant_image_access(
+    /// Lets an account read the named images. They are outside every workspace, so a role in workspaces does not cover them.
+    fn grant_images(
         &mut self,
         account: &InvitedAccount,
-        tenant: &str,
+        assignment: Urn,
         access: &ImageAccess,
     ) -> Result<(), Refusal> {
-        let permission = Permission {
-            provider: "seca.storage/v1".to_owned(),
-            resources: vec!["images/*".to_owned()],
-            verb: vec!["get".to_owned(), "list".to_owned()],
-        };
-        let role = PutCommand::new(
-            Urn::in_tenant(Kind::Role, tenant, IMAGE_USER),
-            access.role_uid,
-            RoleSpec { permissions: vec![permission] },
-        );
+        for name in &access.images {
+            let image = Urn::in_tenant(Kind::Image, assignment.tenant(), name);
+            if self.expect(&image)?.is_deleting() {
+                return Err(Refusal::not_found(&image));
+            }
+        }
+        let urn = Urn::in_tenant(Kind::Role, assignment.tenant(), assignment.name());
+        let mut role = PutCommand::new(urn, access.role_uid, image_role(&access.images));
+        role.annotations.extend(account.display_name.clone().map(|text| (DISPLAY_NAME.to_owned(), text)));
+        self.create(&role, None)?;
+        self.assign_invited(account, assignment, access.assignment_uid, role.urn.name(), &[])
+    }
+
+    /// Replays an invitation of cluster version 6, which let an account read all of the tenant's images.
+    fn grant_all_images(
+        &mut self,
+        account: &InvitedAccount,
+        assignment: Urn,
+        access: &ImageAccess,
+    ) -> Result<(), Refusal> {
+        let urn = Urn::in_tenant(Kind::Role, assignment.tenant(), IMAGE_USER);
+        let role = PutCommand::new(urn, access.role_uid, image_role(&["*".to_owned()]));
         match self.state.get(&role.urn) {
             None => drop(self.create(&role, None)?),
             Some(existing) if existing.spec == role.spec => {}
@@ -153,7 +171,6 @@ impl Tx {
                 )));
             }
         }
-        let assignment = Urn::in_tenant(Kind::RoleAssignment, tenant, &format!("{}-images", account.name));
         self.assign_invited(account, assignment, access.assignment_uid, IMAGE_USER, &[])
     }
 
@@ -267,7 +284,7 @@ impl Tx {
             subjects.retain(|named| named != subject);
             subjects.extend(successor.map(str::to_owned));
             if subjects.is_empty() {
-                self.remove(&assignment.urn);
+                self.remove_assignment(&assignment.urn);
             } else {
                 assignment.count_request(self.now);
                 self.write(assignment);
@@ -275,6 +292,15 @@ impl Tx {
         }
         !assignments.is_empty()
     }
+}
+
+fn image_role(images: &[String]) -> RoleSpec {
+    let permission = Permission {
+        provider: "seca.storage/v1".to_owned(),
+        resources: images.iter().map(|name| format!("images/{name}")).collect(),
+        verb: vec!["get".to_owned(), "list".to_owned()],
+    };
+    RoleSpec { permissions: vec![permission] }
 }
 
 #[cfg(test)]

@@ -29,6 +29,7 @@ use crate::core::envelope::Envelope;
 use crate::core::planted::planted;
 use crate::core::refusal::{Faults as _, Refusal};
 use crate::core::spec::Spec;
+use crate::core::state::permissions::VerbSet;
 use crate::core::state::{State, WINDOW};
 use crate::core::tx::metering::UsageRecord;
 use crate::core::tx::{CREATED_PHASES, ObjectChange, Tx};
@@ -167,7 +168,7 @@ impl Tx {
             _ => Vec::new(),
         };
         let gates_agents = state.gates_agents() && envelope.command.may_need_features();
-        let has_budget = envelope.command.is_spending()
+        let has_budget = envelope.command.is_spending(state.core.version)
             && usage_before.iter().any(|(owner, _)| state.enforces_budget(owner));
         // A comparison with the earlier state needs complete indexes, and makes each write copy a part of them.
         let before = (gates_agents || has_budget).then(|| state.clone());
@@ -188,7 +189,8 @@ impl Tx {
         if let Some(before) = before {
             outcome = outcome.and_then(|answer| {
                 if has_budget {
-                    Spending::new(&before, &tx.state, tx.written.keys(), now).check_budgets()?;
+                    Spending::new(&before, &tx.state, tx.written.keys(), now)
+                        .check_budgets(&|urn| tx.state.is_allowed(&tx.actor, urn, VerbSet::PUT))?;
                 }
                 if gates_agents {
                     tx.state.check_agents(&before, tx.written.keys())?;

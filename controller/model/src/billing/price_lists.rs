@@ -1,4 +1,4 @@
-//! Rules for price lists, and the price annotations of SKUs.
+//! Rules for price lists.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,6 +25,10 @@ const CURRENCIES: &str = "\
     USN UYI UYU UYW UZS VED VES VND VUV WST XAF XAG XAU XBA XBB XBC XBD XCD XCG XDR XOF XPD XPF XPT XSU XTS XUA XXX YER ZAR \
     ZMW ZWG ZWL";
 
+pub(super) fn is_known_currency(currency: &str) -> bool {
+    CURRENCIES.split(' ').any(|code| code == currency)
+}
+
 impl SpecRules for PriceListSpec {
     without!(zone, usage, status, dependents);
 
@@ -32,7 +36,7 @@ impl SpecRules for PriceListSpec {
         if self.start().is_none() {
             faults.add("/spec/validFrom", message!("price.date", "must be a date such as 2027-02-01"));
         }
-        if !CURRENCIES.split(' ').any(|code| code == self.currency) {
+        if !is_known_currency(&self.currency) {
             faults.add(
                 "/spec/currency",
                 message!(
@@ -129,12 +133,4 @@ fn check_price(faults: &mut Vec<FieldError>, pointer: &str, price: &ListedPrice)
         );
         faults.add(format!("{pointer}/monthly"), why);
     }
-}
-
-/// Returns the meters of a SKU whose annotation `key` may give the price of `item`.
-pub(crate) fn annotated_price(sku: &Object, key: &str, item: &str) -> Option<Meters> {
-    // Prices are found by the name of a SKU, so only one catalogue may have any.
-    let annotation = sku.annotations.get(key).filter(|_| sku.urn.tenant() == SHARED_TENANT)?;
-    let prices = PriceListSpec::of_annotation(annotation, item, sku.urn.name())?;
-    Some(Meters { prices: Some(Arc::new(prices)), ..Meters::default() })
 }

@@ -1,18 +1,18 @@
 //! Compares the monthly rates before and after a request, to show its price and to enforce budgets.
 //!
 //! Invariants: only a request that raises a rate is refused, so a tenant above its budget can still change and delete resources; the
-//! control plane's own entries, restores from backups and the snapshots of exports are never refused.
+//! control plane's own entries are never refused. `exemptions.rs` has the requests that may pass a budget.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::action::InstanceAction;
-use rempart_api::backup::RESTORED_FROM;
 use rempart_api::billing::{Amount, CostChange, Item};
 use rempart_api::snapshot::EXPORT_OF;
 use rempart_api::{ErrorCode, Kind, Timestamp, Urn};
 use uuid::Uuid;
 
 use super::budgets::Budget;
+use super::exemptions;
 use super::monthly_rate::{MonthlyRate, Pricing};
 use crate::core::command::{BatchOrigin, Command};
 use crate::core::message::Message;
@@ -20,18 +20,20 @@ use crate::core::object::{Detail, Object};
 use crate::core::refusal::Refusal;
 use crate::core::state::State;
 use crate::core::state::usage::owners;
+use crate::core::version::ClusterVersion;
 
 impl Command {
     /// Returns whether a budget may refuse the command.
-    pub(crate) fn is_spending(&self) -> bool {
+    pub(crate) fn is_spending(&self, version: ClusterVersion) -> bool {
         match self {
             Command::Put(put) | Command::Create(put) => match put.urn.kind() {
-                // A tenant must always be able to leave.
-                Kind::Snapshot => !put.annotations.contains_key(EXPORT_OF),
+                Kind::Snapshot if version < ClusterVersion::WITH_STRICT_BILLING => {
+                    !put.annotations.contains_key(EXPORT_OF)
+                }
                 kind => Item::of(kind).is_some(),
             },
             Command::Instance(command) => matches!(command.action, InstanceAction::Resize(_)),
-            Command::Batch(batch) => batch.origin.is_spending(),
+            Command::Batch(batch) => batch.origin.is_spending(version),
             _ => false,
         }
     }
@@ -39,11 +41,12 @@ impl Command {
 
 impl BatchOrigin {
     /// Returns whether a budget may refuse a batch of this origin.
-    pub(crate) fn is_spending(&self) -> bool {
+    pub(crate) fn is_spending(&self, version: ClusterVersion) -> bool {
         match self {
             BatchOrigin::Client => true,
-            // A restored volume is of no use without its instance and addresses.
-            BatchOrigin::Workflow { name, .. } => name != "restore",
+            BatchOrigin::Workflow { name, .. } => {
+                name != "restore" || version >= ClusterVersion::WITH_STRICT_BILLING
+            }
             // The parts of a composite resource have been counted with its own request.
             BatchOrigin::Composite(_) => false,
         }
@@ -59,8 +62,8 @@ pub struct Spending<'a> {
     owners: BTreeSet<Urn>,
     /// The volumes that the request replaces. They still exist, but are deleted without another request.
     replaced: Vec<&'a Object>,
-    /// The volumes that the request restores from a backup.
-    restored: Vec<&'a Object>,
+    /// The resources that the request creates.
+    created: Vec<&'a Object>,
 }
 
 /// The rate of a budget before and after a request that raises it.
@@ -92,19 +95,16 @@ impl<'a> Spending<'a> {
         written: impl IntoIterator<Item = &'b Urn>,
         now: Timestamp,
     ) -> Spending<'a> {
-        let (mut scopes, mut replaced, mut restored) = (BTreeSet::new(), Vec::new(), Vec::new());
+        let (mut scopes, mut replaced, mut created) = (BTreeSet::new(), Vec::new(), Vec::new());
         for urn in BTreeSet::from_iter(written) {
             scopes.extend(owners(urn));
             let outgoing = &outgoing_volumes(after, urn) - &outgoing_volumes(before, urn);
             replaced.extend(outgoing.into_iter().filter_map(|uid| after.by_uid(uid)).map(|volume| &**volume));
-            let created = after.get(urn).filter(|object| before.by_uid(object.uid).is_none());
-            restored.extend(
-                created
-                    .filter(|object| object.extensions.contains_key(RESTORED_FROM))
-                    .map(|volume| &**volume),
+            created.extend(
+                after.get(urn).filter(|object| before.by_uid(object.uid).is_none()).map(|object| &**object),
             );
         }
-        Spending { before, after, pricing: Pricing::new(after, now), owners: scopes, replaced, restored }
+        Spending { before, after, pricing: Pricing::new(after, now), owners: scopes, replaced, created }
     }
 
     /// Returns the change of the monthly cost in each currency.
@@ -141,9 +141,10 @@ impl<'a> Spending<'a> {
     }
 
     /// Refuses a request that raises a rate, and leaves it above an enforced budget.
-    pub(crate) fn check_budgets(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_budgets(&self, may_put: &dyn Fn(&Urn) -> bool) -> Result<(), Refusal> {
+        let exempt = exemptions::among(self.before, self.after, &self.created, may_put);
         let is_refused = |rise: &Rise<'_>| rise.budget.is_enforced() && rise.to > rise.budget.limit();
-        let Some(Rise { budget, from, to }) = self.rises(&self.restored).into_iter().find(is_refused) else {
+        let Some(Rise { budget, from, to }) = self.rises(&exempt).into_iter().find(is_refused) else {
             return Ok(());
         };
         let [added, total, limit] =

@@ -39,6 +39,9 @@ impl Tx {
         if command.version == ClusterVersion::WITH_METERING {
             self.begin_metering();
         }
+        if command.version == ClusterVersion::WITH_REVOKED_GRANTS {
+            self.revoke_leftover_grants();
+        }
         Ok(Answer::Done)
     }
 

@@ -9,10 +9,10 @@ use thin_vec::ThinVec;
 
 use super::Mobility as _;
 use super::explain::explain_instance;
-use crate::billing::price_lists::annotated_price;
+use crate::billing::sku_prices::{annotated_price, check_price_unused};
 use crate::core::explanation::{Explanation, FleetCauses};
 use crate::core::object::{DesiredPower, Detail, HostAssignment, InstanceDetail, Meters, Object};
-use crate::core::refusal::{Faults as _, FieldError};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::secret::check_stored;
 use crate::core::spec::{
     Admission, Admitted, Spec, SpecRules, StatusFields, check_range, check_text, check_zone, without,
@@ -191,6 +191,10 @@ impl SpecRules for InstanceSkuSpec {
 
     fn meters(&self, _state: &State, object: &Object) -> Option<Meters> {
         annotated_price(object, MONTHLY_PRICE, INSTANCE)
+    }
+
+    fn check_deletion(&self, tx: &Tx, object: &Object) -> Result<(), Refusal> {
+        check_price_unused(tx, object)
     }
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {

@@ -40,7 +40,7 @@ pub use backup::{
 };
 pub use channel::{AlertKey, ChannelDetail, EventType};
 pub use cpu::{CpuFeatures, CpuModel};
-pub use fence::{BlocklistEntry, Fence, FenceObstacle};
+pub use fence::{BlocklistEntry, CephRevocation, Fence, FenceObstacle};
 pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
 pub use image::{DownloadProgress, ImageDetail, ImageDownload};
 pub use inference::{EndpointRollout, EngineSettings, ModelDetail, ModelFootprint, StoredModel};
@@ -317,6 +317,8 @@ pub enum Detail {
     Gateway(Box<GatewayReport>),
     /// Detail of an object storage account.
     Account(Box<AccountDetail>),
+    /// The limits of a tenant for the items that its spec does not list. Tenants from before cluster version 7 have none.
+    DefaultQuota(Box<rempart_api::tenancy::Quota>),
 }
 
 impl Detail {

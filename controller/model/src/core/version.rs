@@ -28,15 +28,14 @@
 //! Versions 1 and 2 were released in `be371ab`, 3 in `7a0139e`, 4 in `d22dd728`, 5 in `cbd8cd2c`, and 6 in `de0ae4b2`. Their entries
 //! and meanings are frozen.
 
-use rempart_api::load_balancer::Frontend;
-use rempart_api::tenancy::Quota;
-use rempart_api::{ErrorCode, Kind};
+mod since;
+
+use rempart_api::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-use super::command::{BatchStep, Command, FailoverStep, HostAction, HostCommand, ObjectReport};
 use super::refusal::Refusal;
-use super::spec::Spec;
 use super::state::State;
+pub(crate) use since::has_routing_fields;
 
 /// A cluster version. Defaults to the first if absent from stored data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -257,6 +256,26 @@ impl ClusterVersion {
     pub(crate) const WITH_KEPT_SAFEGUARDS: ClusterVersion = ClusterVersion(7);
     /// The first version in which a schedule can cover instances and unattached volumes, and records its refused backups.
     pub(crate) const WITH_WORKSPACE_SCHEDULES: ClusterVersion = ClusterVersion(7);
+    /// The first version in which permissions end with the account, role or workspace that they name, and invitations name images.
+    pub(crate) const WITH_REVOKED_GRANTS: ClusterVersion = ClusterVersion(7);
+    /// The first version in which a copied or restored volume keeps the encryption of its source.
+    pub(crate) const WITH_INHERITED_ENCRYPTION: ClusterVersion = ClusterVersion(7);
+    /// The first version in which a SKU keeps its price while it is in use, and budgets exempt only replacements and single exports.
+    pub(crate) const WITH_STRICT_BILLING: ClusterVersion = ClusterVersion(7);
+    /// The first version in which a host that is revoked or removed loses its access to Ceph.
+    pub(crate) const WITH_CEPH_REVOCATION: ClusterVersion = ClusterVersion(7);
+    /// The first version in which hosts report whether they can serve gRPC, and new ports for it need such a host.
+    pub const WITH_SAFE_GRPC: ClusterVersion = ClusterVersion(7);
+    /// The first version in which a new tenant has a default quota of resources.
+    pub(crate) const WITH_DEFAULT_QUOTA: ClusterVersion = ClusterVersion(7);
+    /// The first version in which an S3 account remembers the backup destinations of its revoked keys, and a bucket has `sameDisk`.
+    pub(crate) const WITH_GUARDED_BACKUP_BUCKETS: ClusterVersion = ClusterVersion(7);
+    /// Deletion protection also refuses the restore of a snapshot.
+    pub(crate) const WITH_PROTECTED_DATA: ClusterVersion = ClusterVersion(7);
+    /// A backup prefers a target on other disks, and a recovery a backup that lacks no changes.
+    pub(crate) const WITH_SAFEST_BACKUPS: ClusterVersion = ClusterVersion(7);
+    /// Tokens stay revoked when their revocation is deleted.
+    pub(crate) const WITH_FINAL_REVOCATIONS: ClusterVersion = ClusterVersion(7);
 
     /// Returns the next version.
     #[must_use]
@@ -302,162 +321,6 @@ impl std::fmt::Display for ClusterVersion {
     fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.0.fmt(to)
     }
-}
-
-impl Command {
-    /// Returns the first cluster version at which this command may be written. Commands that predate versioning are always allowed.
-    #[must_use]
-    pub fn since(&self) -> ClusterVersion {
-        // Exhaustive, so that a new command does not compile without its version.
-        match self {
-            Self::Put(put) => put.spec.since(),
-            Self::Create(put) => put.spec.since().max(ClusterVersion::WITH_CREATE),
-            Self::Batch(batch) => {
-                let since = |step: &BatchStep| match step {
-                    BatchStep::RevertEndpoint { .. } => Some(ClusterVersion::WITH_ENDPOINT_ROLLOUTS),
-                    BatchStep::Rescue { .. } | BatchStep::Unrescue(_) => {
-                        Some(ClusterVersion::WITH_RESCUE_MODE)
-                    }
-                    BatchStep::Checkpoint { .. } => Some(ClusterVersion::WITH_VOLUME_UPLOADS),
-                    BatchStep::ConfirmAddress(_) | BatchStep::SendTest(_) => {
-                        Some(ClusterVersion::WITH_NOTIFICATIONS)
-                    }
-                    BatchStep::AddAccessKey { .. }
-                    | BatchStep::RevokeAccessKey { .. }
-                    | BatchStep::Purge(_) => Some(ClusterVersion::WITH_OBJECT_STORAGE),
-                    BatchStep::RollBack { .. } => Some(ClusterVersion::WITH_RESTORES_IN_PLACE),
-                    BatchStep::Put(put) | BatchStep::Create { put, .. } => Some(put.spec.since()),
-                    BatchStep::Delete(_)
-                    | BatchStep::Start(_)
-                    | BatchStep::Resize { .. }
-                    | BatchStep::ReplaceBootVolume { .. } => None,
-                };
-                batch.steps.iter().filter_map(since).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
-            }
-            Self::Migration(command) => command.since(),
-            Self::Download(_) => ClusterVersion::WITH_IMAGE_DOWNLOADS,
-            Self::User(_) => ClusterVersion(Kind::User.since()),
-            Self::Session(_) => ClusterVersion::WITH_RECORDED_SESSIONS,
-            Self::Member(_) => ClusterVersion::WITH_MEMBER_INVITATIONS,
-            Self::Billing(_) => ClusterVersion::WITH_METERING,
-            Self::Notification(_) => ClusterVersion::WITH_NOTIFICATIONS,
-            Self::ObjectStorage(_) => ClusterVersion::WITH_OBJECT_STORAGE,
-            Self::Audit(_) => ClusterVersion::WITH_AUDIT_TREE,
-            Self::Recovery(_) => ClusterVersion::WITH_RECOVERY,
-            Self::Schedule(_) => ClusterVersion::WITH_WORKSPACE_SCHEDULES,
-            Self::Model(model) if model.has_header_analysis() => ClusterVersion::WITH_ENDPOINT_ROLLOUTS,
-            Self::Model(_) => ClusterVersion(Kind::Model.since()),
-            Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
-            Self::HostSeen(seen) if !seen.report.leftover_hardware.is_empty() => {
-                ClusterVersion::WITH_HARDWARE_PROFILES
-            }
-            Self::HostSeen(seen) if !seen.report.gpus.is_empty() => ClusterVersion::WITH_GPUS,
-            Self::HostSeen(seen) if !seen.traits.is_unknown() => ClusterVersion::WITH_SAFE_DRAINS,
-            Self::Report(report) if report.objects.iter().any(ObjectReport::has_tpm) => {
-                ClusterVersion::WITH_TPMS
-            }
-            Self::Report(report) if report.objects.iter().any(ObjectReport::has_service) => {
-                ClusterVersion::WITH_MODEL_ENDPOINTS
-            }
-            Self::Report(report) if report.objects.iter().any(ObjectReport::is_locked) => {
-                ClusterVersion::WITH_SAFE_DRAINS
-            }
-            Self::Failover(command) if matches!(command.step, FailoverStep::Obstructed(..)) => {
-                ClusterVersion::WITH_FENCE_OBSTACLES
-            }
-            Self::Failover(_)
-            | Self::Host(HostCommand {
-                action: HostAction::Fence | HostAction::PowerOff | HostAction::Recover,
-                ..
-            }) => ClusterVersion::WITH_FAILOVER,
-            Self::HostSeen(seen) if seen.report.system_uuid.is_some() => ClusterVersion::WITH_FAILOVER,
-            Self::HostSeen(seen) if seen.report.migration.is_some() => ClusterVersion::WITH_MIGRATIONS,
-            Self::Compare(compare) if compare.things.iter().any(|item| item.moved.is_some()) => {
-                ClusterVersion::WITH_MIGRATIONS
-            }
-            Self::Digest(_) | Self::Compare(_) | Self::Resume(_) => ClusterVersion(2),
-            Self::Adopt(_) => ClusterVersion(3),
-            Self::Backup(backup) if backup.event.has_reads() => ClusterVersion::WITH_CHANGE_TRACKING,
-            Self::Backup(backup) if !backup.event.is_of_format_1() => ClusterVersion::WITH_BACKUP_GENERATIONS,
-            Self::Revert(_) | Self::Backup(_) => ClusterVersion::WITH_SNAPSHOTS,
-            Self::HostSeen(seen) if seen.report.disk.is_some() => ClusterVersion::WITH_DISK_USAGE,
-            Self::HostSeen(seen) if seen.report.leftovers.iter().any(|left| left.last_desired.is_some()) => {
-                ClusterVersion(3)
-            }
-            Self::HostSeen(seen) if !seen.report.pools.is_empty() => ClusterVersion::WITH_POOLS,
-            Self::HostSeen(seen) if seen.report.network.is_some() => ClusterVersion::WITH_NETWORKS,
-            Self::HostSeen(seen) if seen.report.virtualization.guest_hardware.is_some() => {
-                ClusterVersion::WITH_GUEST_HARDWARE
-            }
-            Self::Fill(fill) if fill.encrypted.is_some() => ClusterVersion::WITH_ENCRYPTED_UPLOADS,
-            Self::Network(command) => command.since(),
-            Self::HostAddresses(_) => ClusterVersion::WITH_HOST_ADDRESSES,
-            Self::Unlock(_) => ClusterVersion::WITH_ENCRYPTION,
-            Self::Instance(_) => ClusterVersion::WITH_INSTANCE_ACTIONS,
-            Self::Report(report) if report.objects.iter().any(ObjectReport::has_disk_fields) => {
-                ClusterVersion::WITH_HOT_UNPLUG
-            }
-            Self::Found(_)
-            | Self::Delete(_)
-            | Self::Power(_)
-            | Self::Fill(_)
-            | Self::Place(_)
-            | Self::HostSeen(_)
-            | Self::HostUnreachable(_)
-            | Self::Report(_)
-            | Self::Enrol(_)
-            | Self::Redeem(_)
-            | Self::Host(_)
-            | Self::Capture(_)
-            | Self::WindDown(_)
-            | Self::Replica(_)
-            | Self::Expire(_)
-            | Self::Orphan(_)
-            | Self::Release(_)
-            | Self::Upgrade(_) => ClusterVersion::FIRST,
-        }
-    }
-}
-
-impl Spec {
-    /// Returns the first cluster version at which this spec may be written.
-    #[must_use]
-    pub fn since(&self) -> ClusterVersion {
-        let of_quota = |quota: &Quota| {
-            ClusterVersion(quota.keys().map(|item| item.since()).fold(self.kind().since(), u32::max))
-        };
-        match self {
-            Spec::Region(_) => ClusterVersion(2),
-            Spec::Image(image) if image.source.is_some() => ClusterVersion::WITH_IMAGE_DOWNLOADS,
-            Spec::InstanceSku(sku) if sku.gpu.is_some() => ClusterVersion::WITH_GPUS,
-            Spec::LoadBalancer(spec) if spec.frontends.iter().any(has_routing_fields) => {
-                ClusterVersion::WITH_BALANCER_ROUTES
-            }
-            Spec::Model(model) if model.hub_token.is_some() => ClusterVersion::WITH_HUB_TOKENS,
-            Spec::ModelEndpoint(endpoint) if endpoint.domains.is_some() => {
-                ClusterVersion::WITH_ENDPOINT_DOMAINS
-            }
-            Spec::Tenant(tenant) => of_quota(&tenant.quota),
-            Spec::WorkspaceQuota(workspace) => of_quota(&workspace.quota),
-            Spec::Host(host) if host.bmc_url.is_some() => ClusterVersion::WITH_FAILOVER,
-            Spec::Host(host) if host.cpu_model.is_some() => ClusterVersion::WITH_GUEST_HARDWARE,
-            Spec::BackupSchedule(schedule) if schedule.all_volumes => {
-                ClusterVersion::WITH_WORKSPACE_SCHEDULES
-            }
-            Spec::BackupSchedule(schedule) if schedule.uses_calendar() => {
-                ClusterVersion::WITH_CALENDAR_SCHEDULES
-            }
-            _ => ClusterVersion(self.kind().since()),
-        }
-    }
-}
-
-/// Returns whether a frontend has a field of [`ClusterVersion::WITH_BALANCER_ROUTES`].
-pub(crate) fn has_routing_fields(Frontend { target, http, .. }: &Frontend) -> bool {
-    http.as_ref().is_some_and(|http| http.routes.is_some())
-        || [target.least_connections, target.http2, target.tls].iter().any(Option::is_some)
-        || [&target.tls_server_name, &target.tls_ca_certificate].into_iter().any(Option::is_some)
-        || target.health_check.as_ref().is_some_and(|check| check.host.is_some() || check.tls.is_some())
 }
 
 impl State {

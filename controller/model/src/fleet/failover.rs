@@ -28,6 +28,7 @@ mod evacuate;
 mod evacuation;
 pub(crate) mod fence;
 mod obstacle;
+mod revocation;
 mod status;
 #[cfg(test)]
 mod tests;

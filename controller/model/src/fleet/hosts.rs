@@ -219,6 +219,7 @@ impl Tx {
                 if detail.reachable {
                     (detail.reachable, detail.since) = (false, Some(self.now));
                 }
+                self.begin_ceph_revocation(name.name(), detail);
             }
         }
         object.count_request(self.now);

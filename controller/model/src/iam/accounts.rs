@@ -4,6 +4,7 @@
 //! effect on every replica with their log entry.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use rempart_api::identity::{AccountKey, ServiceAccountSpec, TokenRevocationSpec};
 use rempart_api::{Kind, Timestamp, Urn};
@@ -13,6 +14,7 @@ use crate::core::refusal::{Faults as _, FieldError};
 use crate::core::spec::{Admission, Admitted, Spec, SpecRules, check_text, max_subject_length, without};
 use crate::core::state::State;
 use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 use crate::notifications::queue::affected;
 
 const MAX_KEYS: usize = 8;
@@ -71,10 +73,31 @@ impl SpecRules for ServiceAccountSpec {
 }
 
 impl SpecRules for TokenRevocationSpec {
-    without!(zone, admit, usage, meters, status, explain, dependents);
+    without!(zone, usage, meters, status, explain, dependents);
 
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_text(faults, "/spec/subject", &self.subject, max_subject_length(state));
+    }
+
+    fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {
+        if put.old.is_some_and(|old| old.subject != self.subject) {
+            tx.keep_tokens_revoked(&object.urn);
+        }
+        Ok(put.activate(tx, object))
+    }
+}
+
+impl Tx {
+    /// Makes the effect of a token revocation outlast it. Any other resource is ignored.
+    pub(crate) fn keep_tokens_revoked(&mut self, urn: &Urn) {
+        let Some(object) = self.state.get(urn).cloned() else { return };
+        if let Spec::TokenRevocation(spec) = &object.spec
+            && self.state.core.version >= ClusterVersion::WITH_FINAL_REVOCATIONS
+        {
+            let until =
+                Arc::make_mut(&mut self.state.core.revoked_tokens).entry(spec.subject.clone()).or_default();
+            *until = object.modified_at.max(*until);
+        }
     }
 }
 
@@ -98,6 +121,7 @@ impl State {
         revocations
             .filter_map(|(_, urn)| self.objects.get(urn))
             .map(|object| object.modified_at)
+            .chain(self.core.revoked_tokens.get(subject).copied())
             .chain(self.core.restored.as_ref().map(|restored| restored.restored_at))
             .max()
     }

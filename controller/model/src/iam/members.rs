@@ -9,6 +9,7 @@ use rempart_api::user::SUBJECT_PREFIX;
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
+use super::grants::account_of;
 use super::permissions::{ALL_SUBJECTS, account_subject};
 use crate::core::object::{Object, UserDetail};
 use crate::core::spec::Spec;
@@ -81,6 +82,20 @@ impl State {
         let invitations_left =
             if spec.subjects.is_some() { 0 } else { self.invitations_left(object.uid, limit) };
         Some(TenantMemberList { items: members.into_values().collect(), invitations_left })
+    }
+
+    /// Returns the tenant that answers for a request of `subject`: the `addressed` one if they belong to it, or else the one that has
+    /// created their account, while they belong to it.
+    pub fn accountable_tenant(&self, subject: &str, addressed: Option<&str>) -> Option<String> {
+        if let Some(tenant) = addressed.filter(|tenant| self.knows(tenant, subject)) {
+            return Some(tenant.to_owned());
+        }
+        let account = account_of(subject)?;
+        if account.kind() == Kind::ServiceAccount {
+            return Some(account.tenant().to_owned());
+        }
+        let inviter = self.by_uid(self.get(&account)?.credentials()?.invited_by?)?;
+        self.knows(inviter.urn.name(), subject).then(|| inviter.urn.name().to_owned())
     }
 
     pub(crate) fn invitations_left(&self, tenant: Uuid, limit: u32) -> u32 {

@@ -182,6 +182,26 @@ impl State {
         Visibility::Only(visible.cloned().collect())
     }
 
+    /// Returns the images of a tenant that `subject` may list. A role can name individual ones.
+    pub fn visible_images(&self, subject: &str, tenant: &str) -> Visibility {
+        if self.is_allowed(subject, &Urn::in_tenant(Kind::Image, tenant, ""), VerbSet::LIST) {
+            return Visibility::All;
+        }
+        let access = AccessScope { tenant, workspace: None, global: false };
+        let assignments = self.assignments_of(tenant, subject, Some("")).filter(|assignment| {
+            assignment.scopes.iter().any(|scope| covers(scope, access, &self.core.region))
+        });
+        let roles: BTreeSet<&String> = assignments.flat_map(|assignment| &assignment.roles).collect();
+        let permissions = roles.into_iter().flat_map(|role| self.role_permissions(tenant, role).all());
+        let names = permissions
+            .filter(|(provider, _, verbs)| {
+                *provider == Kind::Image.info().provider && verbs.contains(VerbSet::LIST)
+            })
+            .filter_map(|(_, resource, _)| resource.strip_prefix("images/"))
+            .filter(|name| self.get(&Urn::in_tenant(Kind::Image, tenant, name)).is_some());
+        Visibility::Only(names.map(str::to_owned).collect())
+    }
+
     /// Returns whether `subject` is an owner, a service account of the tenant, or named in an assignment.
     pub fn knows(&self, tenant: &str, subject: &str) -> bool {
         self.owns(tenant, subject)

@@ -3,19 +3,23 @@
 use std::collections::BTreeMap;
 
 use rempart_api::Urn;
-use rempart_api::tenancy::{TenantSpec, WorkspaceQuotaSpec};
+use rempart_api::tenancy::{Countable, TenantSpec, WorkspaceQuotaSpec};
 
-use crate::core::object::Object;
+use super::grants::account_of;
+use crate::core::object::{Detail, Object};
 use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{
     Admission, Admitted, SpecRules, StatusFields, check_text, max_subject_length, without,
 };
-use crate::core::state::State;
 use crate::core::state::provider_networks::granted_tenants;
+use crate::core::state::{SHARED_TENANT, State};
 use crate::core::tx::{ObjectChange, Tx};
+use crate::core::version::ClusterVersion;
 
 /// Maximum length of a tenant's subject allowlist.
 const MAX_SUBJECTS: usize = 1024;
+/// The number of resources that a new tenant may have, unless its quota says otherwise.
+const DEFAULT_RESOURCES: u64 = 20_000;
 
 impl SpecRules for TenantSpec {
     without!(zone, usage, meters, explain);
@@ -44,7 +48,12 @@ impl SpecRules for TenantSpec {
         }
     }
 
-    fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        let has_defaults = tx.state.core.version >= ClusterVersion::WITH_DEFAULT_QUOTA;
+        if has_defaults && put.old.is_none() && object.urn.name() != SHARED_TENANT {
+            object.detail =
+                Detail::DefaultQuota(Box::new([(Countable::Resources, DEFAULT_RESOURCES)].into()));
+        }
         // Grants name their tenants, so a new tenant would inherit those of a deleted one.
         if let Some(offer) = tx.state.provider_offers(object.urn.name()).next().filter(|_| put.old.is_none())
         {
@@ -53,6 +62,9 @@ impl SpecRules for TenantSpec {
                 "provider network {} still has a grant for an earlier tenant of this name; remove that grant first",
                 offer.name
             )));
+        }
+        if tx.state.core.version >= ClusterVersion::WITH_REVOKED_GRANTS {
+            check_new_owners(&tx.state, object.urn.name(), &self.owners, put.old)?;
         }
         Ok(put.activate(tx, object))
     }
@@ -65,6 +77,26 @@ impl SpecRules for TenantSpec {
     fn dependents(_state: &State, change: &ObjectChange) -> Vec<Urn> {
         change.versions_of_spec().flat_map(granted_tenants).collect()
     }
+}
+
+/// Refuses new owners whose accounts do not exist, because whoever gets such a name later would own the tenant.
+fn check_new_owners(
+    state: &State,
+    tenant: &str,
+    owners: &[String],
+    old: Option<&TenantSpec>,
+) -> Result<(), Refusal> {
+    let mut faults = Vec::new();
+    for (position, owner) in owners.iter().enumerate() {
+        let Some(account) = account_of(owner) else { continue };
+        let is_new = old.is_none_or(|old| !old.owners.contains(owner));
+        // Only an owner can create a service account that owns its own tenant.
+        if is_new && account.tenant() != tenant && state.get(&account).is_none() {
+            let why = message!("tenant.unknown-owner", "{owner} has no account; create the account first");
+            faults.add(format!("/spec/owners/{position}"), why);
+        }
+    }
+    faults.into_result()
 }
 
 impl SpecRules for WorkspaceQuotaSpec {

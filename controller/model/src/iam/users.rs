@@ -15,9 +15,10 @@ use crate::core::answer::{Answer, Outcome};
 use crate::core::command::users::{UserCommand, UserEvent};
 use crate::core::object::{Detail, EventType, Object, StoredPasskey, UserDetail};
 use crate::core::refusal::{Faults as _, FieldError, Refusal};
-use crate::core::spec::{SpecRules, StatusFields, check_text, without};
+use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, check_text, without};
 use crate::core::state::State;
 use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 use crate::notifications::queue::affected;
 
 /// The time for which an invitation is valid.
@@ -26,7 +27,25 @@ const MAX_PASSKEYS: usize = 10;
 const MAX_RESETS_KEPT: usize = 10;
 
 impl SpecRules for UserSpec {
-    without!(zone, admit, usage, meters, explain, dependents);
+    without!(zone, usage, meters, explain, dependents);
+
+    fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {
+        if put.old.is_none() && tx.state.core.version >= ClusterVersion::WITH_REVOKED_GRANTS {
+            let subject = format!("{SUBJECT_PREFIX}{}", object.urn.name());
+            let mut tenants = tx.state.tenants_of_user(&object.urn);
+            if let Some(tenant) = tenants.find(|tenant| tx.state.owns(tenant.name(), &subject)) {
+                return Err(Refusal::conflict(message!(
+                    "user.earlier-owner",
+                    "tenant {} already names {subject} as an owner; remove that owner first, or choose another name",
+                    tenant.name()
+                )));
+            }
+            drop(tenants);
+            // A tenant can assign roles to any name. Refusing here would let it block names.
+            tx.revoke_roles_of(&subject);
+        }
+        Ok(put.activate(tx, object))
+    }
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if let Some(name) = &self.display_name {

@@ -7,6 +7,7 @@
 pub(crate) mod backends;
 pub(crate) mod desired;
 mod fronts;
+mod grpc;
 mod health;
 pub(crate) mod members;
 mod rules;

@@ -17,10 +17,10 @@ use rempart_api::storage::{BlockStorageSpec, StorageSkuSpec};
 use rempart_api::tenancy::Countable;
 use rempart_api::{Kind, Reference, Urn};
 
-use crate::billing::price_lists::annotated_price;
+use crate::billing::sku_prices::{annotated_price, check_price_unused};
 use crate::core::explanation::{Explanation, FleetCauses};
 use crate::core::object::{Detail, HardwareDisk, Meters, Object};
-use crate::core::refusal::{Faults as _, FieldError};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, check_range, without};
 use crate::core::state::State;
 use crate::core::state::usage::UsageSums;
@@ -125,6 +125,10 @@ impl SpecRules for StorageSkuSpec {
 
     fn meters(&self, _state: &State, object: &Object) -> Option<Meters> {
         annotated_price(object, MONTHLY_PRICE_PER_GB, VOLUME)
+    }
+
+    fn check_deletion(&self, tx: &Tx, object: &Object) -> Result<(), Refusal> {
+        check_price_unused(tx, object)
     }
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {

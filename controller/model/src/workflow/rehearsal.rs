@@ -105,8 +105,9 @@ impl Planner<'_> {
                 self.steps.iter().map(BatchStep::urn),
                 self.context.now,
             );
-            if self.origin.is_spending() {
-                spending.check_budgets()?;
+            if self.origin.is_spending(self.before.core.version) {
+                spending
+                    .check_budgets(&|urn| self.state.is_allowed(self.context.actor, urn, VerbSet::PUT))?;
             }
             self.warnings.extend(spending.warnings());
             monthly_cost = spending.cost();

@@ -438,6 +438,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::audit::commands())
         .chain(crate::recovery::commands())
         .chain(crate::schedules::commands())
+        .chain(crate::grants::commands())
         .map(envelope)
         .collect()
 }
@@ -579,6 +580,7 @@ fn failed_capture() -> ObjectReport {
 
 pub(crate) fn host_report() -> HostReport {
     HostReport {
+        supports_grpc: false,
         system_uuid: None,
         gpus: Vec::new(),
         migration: None,
@@ -916,6 +918,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             region: Some("fr".into()),
             access_key_id: "id".into(),
             secret_access_key: Some("sealed:v1:AAAA".into()),
+            same_disk: false,
         }),
         Spec::from(BackupSpec {
             block_storage_ref: None,

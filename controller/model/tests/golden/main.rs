@@ -14,6 +14,7 @@ mod entries;
 mod failover;
 mod fleet_network;
 mod gpus;
+mod grants;
 mod history;
 mod images;
 mod inference;

@@ -48,6 +48,7 @@ labels!(detail_label, DETAILS, Detail {
     Account => "account",
     Endpoint => "endpoint",
     BackupSchedule => "backup-schedule",
+    DefaultQuota => "default-quota",
 });
 
 labels!(answer_label, ANSWERS, RecordedAnswer {
@@ -113,6 +114,8 @@ fn golden_cores_round_trip() {
         metered: None,
         audit: Arc::default(),
         recovery: Arc::default(),
+        ceph_revocations: Arc::default(),
+        revoked_tokens: Arc::default(),
     };
     let redeemed = Arc::new([(uuid(6), time(600))].into());
     let used = CoreState { redeemed, ..core.clone() };
@@ -491,6 +494,7 @@ fn objects() -> Vec<Object> {
     objects.push(crate::metering::budget_row(&objects));
     objects.push(crate::notifications::row(&objects));
     objects.extend(crate::object_storage::rows(&objects));
+    objects.push(crate::grants::tenant(&objects));
     objects
 }
 
@@ -532,6 +536,7 @@ fn backup() -> BackupDetail {
         }],
         first: BackupDisk {
             has_tpm: false,
+            encrypted: None,
             lacks_tpm_state: false,
             volume: a_volume(),
             volume_uid: uuid(5),

@@ -94,6 +94,7 @@ pub(crate) fn event(step: &FailoverStep, changes: &[ObjectChange]) -> &'static s
         FailoverStep::Obstructed(..) => "fence obstructed",
         FailoverStep::Lift => "fence lifting",
         FailoverStep::Lifted(_) => "fence lifted",
+        FailoverStep::CephRevoked { .. } => "revoked in Ceph",
     }
 }
 

@@ -3,8 +3,8 @@
 //! Invariants: a plan is bound to the resource version it was made from, so it never overwrites a concurrent change; and it is
 //! executed only once, on any controller.
 //!
-//! A plan's id contains the plan, signed but not encrypted. A workflow's user data is secret and may be long, so the id contains only
-//! its digest, and the assistant supplies it again.
+//! A plan's id contains the plan, signed. The body of a write may have secrets, so it is encrypted too. A workflow's user data may
+//! also be long, so the id contains only its digest, and the assistant supplies it again.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use axum::http::{HeaderValue, Method, StatusCode, header};
@@ -26,6 +26,8 @@ use crate::service::{Call, Request, ServiceError};
 
 /// The longest id that an assistant can be asked to repeat.
 const MAX_PLAN_ID_LENGTH: usize = 4096;
+/// The name under which the body of a write is sealed.
+const SEALED_BODY: &str = "assistant's write";
 
 fn digest_of(user_data: &str) -> String {
     URL_SAFE_NO_PAD.encode(digest(&SHA256, user_data.as_bytes()))
@@ -57,6 +59,10 @@ impl InProcessClient {
                 "\nThe user data is not stored with the plan: pass the same userData to carry_out.",
             );
         }
+        if let Step::Write(body) = &mut plan.step {
+            let sealed = self.settings.service.sealer().seal_file(SEALED_BODY, body.to_string().as_bytes());
+            *body = URL_SAFE_NO_PAD.encode(sealed).into();
+        }
         let id = self.settings.authenticator.plan_id(&self.caller.subject, plan)?;
         if id.len() > MAX_PLAN_ID_LENGTH {
             return Err(format!(
@@ -76,6 +82,9 @@ impl InProcessClient {
                 "userData is missing or differs from the plan's. Pass exactly the planned text, or plan the change again",
             )?;
             planned.clone_from(text);
+        }
+        if let Step::Write(body) = &mut plan.step {
+            *body = self.open_body(body).ok_or("this plan is no longer valid; plan the change again")?;
         }
         let existing = self.find(&plan.urn).await?;
         plan.check(existing.as_ref())?;
@@ -98,6 +107,11 @@ impl InProcessClient {
         };
         self.send(ApiCall { condition: Some(condition), ..call }).await.map_err(|(_, why)| why)?;
         Ok(accepted)
+    }
+
+    fn open_body(&self, sealed: &Value) -> Option<Value> {
+        let sealed = URL_SAFE_NO_PAD.decode(sealed.as_str()?).ok()?;
+        serde_json::from_slice(&self.settings.service.sealer().open_file(SEALED_BODY, &sealed).ok()?).ok()
     }
 
     /// Calls a workflow by its route rather than on the service, so that it is rate-limited and audited like the other tools.

@@ -64,19 +64,29 @@ pub(in crate::http) async fn invite(context: RequestContext, mut request: HttpRe
     let tenant: String = path_parameters(&mut request).await?;
     let (head, body) = request.into_parts();
     let caller = owner(&context, &head.headers, &tenant).await?;
-    let InviteMember { display_name, role, workspaces, no_images } =
+    let InviteMember { display_name, role, workspaces, images, no_images } =
         parse(&read(&head.headers, body).await?)?;
     check_name(&role).map_err(|why| invalid("/role", why))?;
     workspaces.iter().try_for_each(|name| check_name(name)).map_err(|why| invalid("/workspaces", why))?;
+    images.iter().try_for_each(|name| check_name(name)).map_err(|why| invalid("/images", why))?;
     // A role in the whole tenant would include the images that the owner wants to withhold.
-    if no_images && workspaces.is_empty() {
+    if (no_images || !images.is_empty()) && workspaces.is_empty() {
         return Err(invalid("/workspaces", message!("field.required", "is required")));
+    }
+    if no_images && !images.is_empty() {
+        return Err(invalid(
+            "/images",
+            message!("invitation.images-withheld", "must be empty with noImages"),
+        ));
     }
     let name = format!("{}-{}", name_stem(&display_name), &secrets::normalise(&secrets::generate(2)?)[..8]);
     let (account, link) = new_account(&context.settings, name, Some(&display_name))?;
     let (subject, limit) = (account.subject(), context.settings.invitations_per_tenant);
-    let image_access = (!workspaces.is_empty() && !no_images)
-        .then(|| ImageAccess { role_uid: Uuid::now_v7(), assignment_uid: Uuid::now_v7() });
+    let image_access = (!images.is_empty()).then(|| ImageAccess {
+        role_uid: Uuid::now_v7(),
+        assignment_uid: Uuid::now_v7(),
+        images,
+    });
     let event = MemberEvent::Invite {
         account,
         assignment_uid: Uuid::now_v7(),

@@ -55,6 +55,10 @@ pub(super) struct FindingInputs<'a> {
     pub(super) without_backup: usize,
     /// Backups that relied on a faulty record of changes.
     pub(super) suspect_backups: usize,
+    /// The role assignments with which earlier invitations granted all images of a tenant.
+    pub(super) image_grants: &'a [String],
+    /// The revoked or removed hosts that can still use Ceph.
+    pub(super) ceph_revocations: &'a [(&'a str, rempart_model::CephRevocation)],
     /// The earliest month whose statements await an operator's decision.
     pub(super) held_month: Option<rempart_api::billing::Month>,
     /// The stream of the audit trail to a log server.
@@ -177,6 +181,18 @@ fn check_hosts(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
             "Rejoin the hosts. If one is dead: rempart host fence NAME, then rempart host recover NAME"
         );
         add_finding(findings, Urgency::Soon, "host-revoked", message, next);
+    }
+    for (host, revocation) in facts.ceph_revocations {
+        let why = revocation.trouble.as_deref().unwrap_or("that is being ended");
+        let message = message!(
+            "health.ceph-access",
+            "The former host {host} can still read and write the volumes in Ceph: {why}."
+        );
+        let next = message!(
+            "health.ceph-access-fix",
+            "If that lasts, follow the manual's page on Ceph, under Remove a host"
+        );
+        add_finding(findings, Urgency::Now, "ceph-access", message, next);
     }
     let is_full = |host: &&Host| host.2.host.disk.is_some_and(|disk| disk.is_nearly_full());
     let is_low = |host: &&Host| host.2.host.disk.is_some_and(|disk| disk.is_low()) && !is_full(host);
@@ -318,6 +334,18 @@ fn check_resources(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
         );
         // The backups remain after the cause is removed, so this cannot be a reason to call the region unhealthy.
         add_finding(findings, Urgency::Note, "untracked-changes", message, next);
+    }
+    if !facts.image_grants.is_empty() {
+        let message = message!(
+            "health.all-images-granted",
+            "Earlier invitations let members of single workspaces use all images of their tenant: {}.",
+            names(facts.image_grants)
+        );
+        let next = message!(
+            "health.all-images-granted-fix",
+            "Ask the tenants' owners to delete these role assignments, and to grant images by name"
+        );
+        add_finding(findings, Urgency::Note, "all-images-granted", message, next);
     }
     // Lost hosts and migrations are reported above; steps owned by a tenant are that tenant's concern.
     let already_reported = ["awaiting-host", "host-unreachable", "hypervisor-away", "host-revoked"];

@@ -26,6 +26,16 @@ async fn pages_continue_within_an_entry_and_may_be_added_twice() {
 }
 
 #[tokio::test]
+async fn a_page_of_large_records_is_shorter() {
+    let store = fresh_store().await;
+    let body = serde_json::json!("x".repeat(PAGE_BYTES / 4)).to_string();
+    let rows = Vec::from_iter((1..=6).map(|index| UsageRow { body: body.clone(), ..usage(index, 0) }));
+    store.add_usage(&rows).await.unwrap();
+    assert_eq!(store.usage(UsageKey::first_of(0), u64::MAX, 500).await.unwrap(), rows[..4]);
+    assert_eq!(store.usage(rows[3].key.next(), u64::MAX, 500).await.unwrap(), rows[4..]);
+}
+
+#[tokio::test]
 async fn search_returns_the_records_of_a_period_resource_by_resource() {
     let store = fresh_store().await;
     let row = |log_index, tenant, uid, from_ms, to_ms| UsageRow {

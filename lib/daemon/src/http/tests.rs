@@ -187,3 +187,30 @@ async fn shutdown_completes_requests_in_flight() {
     assert!(answer.ends_with("hello"), "{answer}");
     timeout(SHORT_TIMEOUT, server.task).await.expect("it ends").unwrap().unwrap();
 }
+
+#[tokio::test]
+async fn a_client_that_stops_reading_loses_its_connection() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let service = service_fn(|request: Request<Incoming>| async move {
+        let body = if request.uri().path() == "/large" { vec![0; 64 << 20] } else { b"hello".to_vec() };
+        Ok::<_, Infallible>(Response::new(Full::new(Bytes::from(body))))
+    });
+    let limits = ListenerLimits {
+        connections: 1,
+        header_timeout: NEVER,
+        send_timeout_ms: 200,
+        ..ListenerLimits::new("test")
+    };
+    let (_stop, stopping) = watch::channel(false);
+    tokio::spawn(serve(listener, limits, service, stopping));
+    let mut stalled = TcpStream::connect(address).await.unwrap();
+    stalled.write_all(b"GET /large HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
+    stalled.readable().await.unwrap();
+    // The listener closes the connection silently, and answers further data with a reset.
+    let deadline = Instant::now() + SHORT_TIMEOUT;
+    while stalled.write_all(b"\r\n").await.is_ok() {
+        assert!(Instant::now() < deadline);
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}

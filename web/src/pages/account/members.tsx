@@ -9,7 +9,7 @@ import { RequestButton } from "../../components/action-buttons";
 import { NameChoices } from "../../components/choices";
 import { cliIn } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
-import { Checkbox, Select, TextField, type Binding } from "../../components/field";
+import { Select, TextField, type Binding } from "../../components/field";
 import { dateTime } from "../../components/format";
 import { useSession } from "../../components/frame";
 import { Table } from "../../components/listing";
@@ -38,11 +38,11 @@ function InviteMember({ tenant, blocked, roles, left }: ActionProps & { roles: r
   const [name, setName] = useState("");
   const [role, setRole] = useState(DEFAULT_ROLE);
   const [workspaces, setWorkspaces] = useState<string[]>([]);
-  const [withImages, setWithImages] = useState(true);
-  const noImages = workspaces.length > 0 && !withImages;
+  const [chosenImages, setImages] = useState<string[]>([]);
+  const images = workspaces.length ? chosenImages : [];
   const displayName = name.trim();
-  const request: Request = { method: "POST", path: membersPath(tenant), body: { displayName, role, workspaces, noImages } };
-  const scope = [...workspaces.flatMap((workspace) => ["--in-workspace", workspace]), noImages && "--no-images"];
+  const request: Request = { method: "POST", path: membersPath(tenant), body: { displayName, role, workspaces, images } };
+  const scope = [...workspaces.flatMap((workspace) => ["--in-workspace", workspace]), ...images.flatMap((image) => ["--image", image])];
   return (
     <DialogButton
       label={t.inviteMember}
@@ -51,7 +51,7 @@ function InviteMember({ tenant, blocked, roles, left }: ActionProps & { roles: r
       isSilent
       blocked={blocked || (left === 0 && t.noInvitationsLeft)}
       requires={createPermission(collection("role-assignments", { tenant }))}
-      onOpen={() => (setName(""), setRole(DEFAULT_ROLE), setWorkspaces([]), setWithImages(true))}
+      onOpen={() => (setName(""), setRole(DEFAULT_ROLE), setWorkspaces([]), setImages([]))}
       snippets={{
         rempart: cliIn({ tenant }, "member", "invite", displayName || "Bob Martin", "--role", role, ...scope),
         requests: [request],
@@ -63,7 +63,9 @@ function InviteMember({ tenant, blocked, roles, left }: ActionProps & { roles: r
       <RoleField roles={roles} value={role} onValue={setRole} />
       <NameChoices label={t.workspaces} collection={collection("workspaces", { tenant })} value={workspaces} onValue={setWorkspaces} />
       <small>{workspaces.length ? t.roleInWorkspaces : t.roleInTenant}</small>
-      {workspaces.length > 0 && <Checkbox label={t.allowImages} hint={t.allowImagesHint} checked={withImages} onValue={setWithImages} />}
+      {workspaces.length > 0 && (
+        <NameChoices label={t.allowedImages} collection={collection("images", { tenant })} value={images} onValue={setImages} />
+      )}
     </DialogButton>
   );
 }

@@ -74,12 +74,12 @@ export const quotaOf = (amounts: Record<string, string>) =>
 const amountsOf = ({ quota, extendedQuota }: { quota?: object; extendedQuota?: object }) =>
   Object.fromEntries(Object.entries({ ...quota, ...extendedQuota }).map(([what, amount]) => [what, asText(amount)]));
 
-/** Replaces the limits in a tenant's spec. It omits an empty `extendedQuota`, which older clusters do not know. */
-function withAmounts({ extendedQuota: _, ...spec }: Tenant["spec"] & { extendedQuota?: object }, amounts: Record<string, string>) {
+/** Replaces the limits in a tenant's spec. It adds no empty `extendedQuota`, which older clusters do not know. */
+function withAmounts({ extendedQuota: old, ...spec }: Tenant["spec"] & { extendedQuota?: object }, amounts: Record<string, string>) {
   const limits = Object.entries(quotaOf(amounts));
   const extended = limits.filter(([what]) => QUOTA_ITEMS.some((item) => item.name === what && item.extended));
   const quota = Object.fromEntries(limits.filter((limit) => !extended.includes(limit)));
-  return { ...spec, quota, ...(extended.length > 0 && { extendedQuota: Object.fromEntries(extended) }) };
+  return { ...spec, quota, ...((old !== undefined || extended.length > 0) && { extendedQuota: Object.fromEntries(extended) }) };
 }
 
 export function Amounts({ amounts, onAmount }: { amounts: Record<string, string>; onAmount: (what: Countable, amount: string) => void }) {

@@ -53,6 +53,21 @@ fn a_request_that_a_member_drops_is_delivered_once() {
             "502"
         );
         assert_eq!(UNANSWERED.lock().unwrap().split_off(0).len(), 1);
+        // A member that dies after a whole upload may have acted on it. The first request leaves a connection to reuse.
+        for (size, length) in
+            [(20 << 10, "X:"), (100 << 10, "X:"), (5 << 20, "X:"), (100 << 10, "Transfer-Encoding:chunked")]
+        {
+            let body = link.lab.file("body");
+            std::fs::write(&body, "x".repeat(size) + "\nEND\n").unwrap();
+            let each = format!("-k {version} -w %{{http_code}}, -o /dev/null --connect-to ::{}:", PUBLIC[0]);
+            let upload = format!("-H Expect: -H {length} --data-binary @{body} https://web/swallow");
+            assert_eq!(
+                request(&format!("{each} https://web/ --next {each} --noproxy * {upload}")),
+                "200,502,",
+                "{version} {size}"
+            );
+            assert_eq!(UNANSWERED.lock().unwrap().split_off(0).len(), 1, "{version} {size}");
+        }
     }
 }
 

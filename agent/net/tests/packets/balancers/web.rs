@@ -54,7 +54,8 @@ pub fn certificate(lab: &Lab, name: &str, domain: &str) -> PemBundle {
 
 /// Starts an HTTP server on port 8080. It answers `NAME<PEER`, the addresses of a PROXY header, and the values of `X-Forwarded-*`.
 /// The path `/not-NAME` and the host `not-NAME` get an error status, `/large` gets large headers,
-/// `/port` an NTLM challenge with the source port, `/deny` an early response, and `/crash` no answer.
+/// `/port` an NTLM challenge with the source port, `/deny` an early response, `/crash` no answer, and `/swallow` none after
+/// a body whose last line is `END`.
 pub fn start_member(guest: &Guest, name: &'static str) {
     let listener = inside(&guest.namespace, || TcpListener::bind("[::]:8080").unwrap());
     std::thread::spawn(move || {
@@ -78,9 +79,17 @@ fn answer(mut stream: &TcpStream, name: &str) -> io::Result<()> {
         }
     }
     let (mut body, mut status, mut headers) = (greeting.clone(), 200, String::new());
+    let mut swallowed = None;
     for line in reader.lines() {
         let line = line?;
-        if line.is_empty() {
+        if swallowed.is_some() {
+            if line == "END" {
+                UNANSWERED.lock().unwrap().extend(swallowed);
+                break;
+            }
+        } else if line.contains(" /swallow ") {
+            swallowed = Some(line);
+        } else if line.is_empty() {
             stream.write_all(
                 format!("HTTP/1.1 {status} -\r\n{headers}Content-Length: {}\r\n\r\n{body}\n", body.len() + 1)
                     .as_bytes(),

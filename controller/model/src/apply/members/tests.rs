@@ -184,14 +184,19 @@ fn an_invitation_ends_with_its_tenant_and_does_not_open_a_namesake() {
     assert!(!world.state.knows("home", "bob") && !world.state.knows("home", "user:a"));
 }
 
-fn invite_to_shop(world: &mut World, name: &str) -> Result<(), String> {
+fn invite_to_shop(world: &mut World, name: &str, images: &[&str]) -> Result<(), String> {
+    let images = images.iter().map(|name| (*name).to_owned()).collect();
     let event = MemberEvent::Invite {
         account: account(world, name),
         assignment_uid: world.token(1).id,
         role: "seca.workspace-admin".into(),
         workspaces: vec!["shop".into()],
         limit: 3,
-        image_access: Some(ImageAccess { role_uid: world.token(1).id, assignment_uid: world.token(1).id }),
+        image_access: Some(ImageAccess {
+            role_uid: world.token(1).id,
+            assignment_uid: world.token(1).id,
+            images,
+        }),
     };
     change(world, "t1", event)
 }
@@ -205,12 +210,73 @@ fn world_with_shop() -> World {
 #[test]
 fn an_invitation_never_assigns_a_widened_image_role() {
     let mut world = world_with_shop();
-    invite_to_shop(&mut world, "a").unwrap();
+    invite_to_shop(&mut world, "a", &[]).unwrap();
     let wider =
         json!({"permissions": [{"provider": "seca.storage/v1", "resources": ["*"], "verb": ["get"]}]});
     world.updated(&Urn::in_tenant(Kind::Role, "t1", IMAGE_USER), wider);
-    assert!(invite_to_shop(&mut world, "b").unwrap_err().contains("its own version"));
+    assert!(invite_to_shop(&mut world, "b", &[]).unwrap_err().contains("its own version"));
     assert!(world.is_gone(&user("b")));
+}
+
+fn image(name: &str) -> Urn {
+    Urn::in_tenant(Kind::Image, "t1", name)
+}
+
+fn reads(world: &World, subject: &str, name: &str) -> bool {
+    world.state.is_allowed(subject, &image(name), VerbSet::GET)
+}
+
+fn create_image(world: &mut World, name: &str) {
+    let source = json!({ "url": "https://images.example/a.qcow2", "checksum": "a".repeat(64) });
+    world.created(&image(name), json!({ "cpuArchitecture": "amd64", "source": source }));
+}
+
+#[test]
+fn an_invitation_grants_only_the_named_images_until_they_or_the_workspace_are_deleted() {
+    let mut world = world_with_shop();
+    for name in ["base", "tools", "production"] {
+        create_image(&mut world, name);
+    }
+    assert!(invite_to_shop(&mut world, "a", &["base"]).unwrap_err().contains("cluster version 7"));
+    world.upgrade(7);
+    assert!(invite_to_shop(&mut world, "a", &["bsae"]).unwrap_err().contains("does not exist"));
+    invite_to_shop(&mut world, "a", &["base", "tools"]).unwrap();
+    invite_to_shop(&mut world, "b", &["base"]).unwrap();
+    invite_to_shop(&mut world, "c", &["tools"]).unwrap();
+    assert!(reads(&world, "user:a", "base") && !reads(&world, "user:a", "production"));
+    let visible = world.state.visible_images("user:a", "t1");
+    assert_eq!(visible, crate::Visibility::Only(["base".to_owned(), "tools".to_owned()].into()));
+
+    world.deleted(&image("base"));
+    create_image(&mut world, "base");
+    assert!(!reads(&world, "user:a", "base") && !reads(&world, "user:b", "base"));
+    assert!(reads(&world, "user:a", "tools"));
+    remove(&mut world, "c").unwrap();
+    assert_eq!(world.state.of_tenant(Kind::Role, "t1").count(), 1);
+
+    world.deleted(&Urn::in_tenant(Kind::Workspace, "t1", "shop"));
+    assert!(!world.state.knows("t1", "user:a") && !world.state.knows("t1", "user:b"));
+    assert_eq!(world.state.of_tenant(Kind::Role, "t1").count(), 0);
+}
+
+#[test]
+fn an_earlier_grant_of_all_images_is_reported_and_ends_with_its_workspace() {
+    for is_deleted_before_upgrade in [true, false] {
+        let mut world = world_with_shop();
+        let shop = Urn::in_tenant(Kind::Workspace, "t1", "shop");
+        invite_to_shop(&mut world, "a", &[]).unwrap();
+        assert_eq!(Vec::from_iter(world.state.grants_of_all_images().map(Urn::name)), ["a-images"]);
+        if is_deleted_before_upgrade {
+            world.deleted(&shop);
+        }
+        assert!(reads(&world, "user:a", "any"));
+        world.upgrade(7);
+        if !is_deleted_before_upgrade {
+            assert!(reads(&world, "user:a", "any"));
+            world.deleted(&shop);
+        }
+        assert!(!world.state.knows("t1", "user:a"));
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -239,7 +305,7 @@ proptest! {
             let (name, before) = (&*names[pick], people[pick]);
             world.actor = "alice".into();
             let (is_accepted, expected, after) = match (operation, before) {
-                (0 | 1, Outside) if pick < 4 => (invite_to_shop(&mut world, name).is_ok(), accounts(&people) < 3, Invited),
+                (0 | 1, Outside) if pick < 4 => (invite_to_shop(&mut world, name, &[]).is_ok(), accounts(&people) < 3, Invited),
                 (2, Invited | Accepted) => (accept(&mut world, name).is_ok(), before == Invited, Accepted),
                 (3, Invited | Accepted) => {
                     world.actor = format!("user:{}", names[joiner]);

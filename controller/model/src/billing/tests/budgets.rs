@@ -131,7 +131,7 @@ fn tenant_above_its_budget_can_still_run_repair_and_delete() {
     world.converge();
     assert_eq!(cost(world.workflow(&web, "restore", json!({"backup": "monday", "inPlace": true}))), "");
     world.converge();
-    over_budget(world.plan(&instance("big"), "launch", json!({"backup": "monday", "sku": "big"})), "60.00");
+    over_budget(world.plan(&instance("big"), "launch", json!({"backup": "monday", "sku": "big"})), "64.00");
     let mut export = world.put_command(&in_workspace(Kind::Snapshot, "export"), json!({"instanceRef": web}));
     over_budget(world.apply(Command::Create(Box::new(export.clone()))), "4.00");
     export.annotations.insert(rempart_api::snapshot::EXPORT_OF.into(), "web".into());
@@ -139,31 +139,15 @@ fn tenant_above_its_budget_can_still_run_repair_and_delete() {
     world.converge();
     world.deleted(&export.urn);
     world.converge();
+    assert_eq!(cost(world.workflow(&web, "delete", json!({}))), "The monthly cost falls by 24.00 EUR.");
+    // A deletion frees the budget at once, although the host has not confirmed it.
+    assert_eq!(shown(&world, "b"), "2.00");
+    world.converge();
     let restored = world.workflow(&instance("copy"), "restore", json!({"backup": "monday"})).unwrap();
     assert!(
-        restored.warnings.iter().any(|warning| warning.contains("to 50.00 EUR, which is above")),
+        restored.warnings.iter().any(|warning| warning.contains("to 26.00 EUR, which is above")),
         "{restored:?}"
     );
-    assert_eq!(
-        cost(world.workflow(&instance("copy"), "delete", json!({}))),
-        "The monthly cost falls by 24.00 EUR."
-    );
-    // A deletion frees the budget at once, although the host has not confirmed it.
-    assert_eq!(shown(&world, "b"), "26.00 BudgetExceeded");
-}
-
-#[test]
-fn volume_can_be_restored_above_the_budget_but_not_grown() {
-    let (mut world, _) = limited(12);
-    let backup = in_workspace(Kind::Backup, "monday");
-    world.created(&backup, json!({"blockStorageRef": "web-boot"}));
-    world.converge();
-    world.back_up(&backup, BackupEvent::Stored(0));
-    let mut put = world.put_command(&volume("old"), volume_spec(2));
-    put.extensions.insert(RESTORED_FROM.into(), "monday".into());
-    world.apply(Command::Put(Box::new(put.clone()))).unwrap();
-    put.spec = world.put_command(&volume("old"), volume_spec(3)).spec;
-    over_budget(world.apply(Command::Put(Box::new(put))), "1.00");
 }
 
 #[test]
@@ -231,4 +215,91 @@ fn budget_that_would_limit_nothing_says_so() {
     world.created(&instance("vm"), instance_with("boot", json!({"skuRef": "skus/DXS"})));
     world.created(&budget("swiss"), json!({"amount": 100, "currency": "CHF"}));
     assert_eq!(shown(&world, "swiss"), "56.00");
+}
+
+fn restore_volume(world: &mut World, name: &str, size_gb: u32) -> crate::Outcome {
+    let mut put = world.put_command(&volume(name), volume_spec(size_gb));
+    put.extensions.insert(RESTORED_FROM.into(), "monday".into());
+    world.apply(Command::Put(Box::new(put)))
+}
+
+/// Returns a world whose instance `web` has a backup, and whose budget allows nothing.
+fn backed_up() -> (World, Urn) {
+    let (mut world, web) = limited(12);
+    let backup = in_workspace(Kind::Backup, "monday");
+    world.created(&backup, json!({"instanceRef": web}));
+    world.converge();
+    world.back_up(&backup, BackupEvent::Stored(0));
+    world.converge();
+    limit(&mut world, 0);
+    (world, web)
+}
+
+#[test]
+fn only_one_replacement_of_a_lost_volume_passes_the_budget() {
+    let (mut world, web) = backed_up();
+    over_budget(restore_volume(&mut world, "copy", 2), "2.00");
+    world.workflow(&web, "delete", json!({})).unwrap();
+    world.converge();
+    over_budget(restore_volume(&mut world, "larger", 3), "3.00");
+    restore_volume(&mut world, "first", 2).unwrap();
+    over_budget(restore_volume(&mut world, "second", 2), "2.00");
+    over_budget(restore_volume(&mut world, "first", 3), "1.00");
+}
+
+#[test]
+fn only_one_replacement_of_a_lost_instance_passes_the_budget() {
+    let (mut world, web) = backed_up();
+    let request = json!({"backup": "monday"});
+    over_budget(world.plan(&instance("copy"), "restore", request.clone()), "12.00");
+    world.workflow(&web, "restore", json!({"backup": "monday", "inPlace": true})).unwrap();
+    world.converge();
+    world.workflow(&web, "delete", json!({})).unwrap();
+    world.converge();
+    over_budget(world.plan(&instance("big"), "restore", json!({"backup": "monday", "sku": "big"})), "30.00");
+    world.workflow(&instance("first"), "restore", request.clone()).unwrap();
+    over_budget(world.plan(&instance("second"), "restore", request), "12.00");
+}
+
+#[test]
+fn only_one_export_snapshot_of_an_administrator_passes_the_budget() {
+    let (mut world, web) = backed_up();
+    let editor = json!({"roles": ["seca.workspace-editor"], "subs": ["bob"], "scopes": [{}]});
+    world.created(&Urn::in_tenant(Kind::RoleAssignment, "t1", "bob"), editor);
+    let owner = world.actor.clone();
+    let mut export = |actor: &str, name: &str, of: &str| {
+        world.actor = actor.into();
+        let mut put = world.put_command(&in_workspace(Kind::Snapshot, name), json!({"instanceRef": web}));
+        put.annotations.insert(rempart_api::snapshot::EXPORT_OF.into(), of.into());
+        let outcome = world.apply(Command::Create(Box::new(put)));
+        world.converge();
+        outcome
+    };
+    over_budget(export(&owner, "a", "x"), "2.00");
+    over_budget(export("bob", "a", "web"), "2.00");
+    export(&owner, "a", "web").unwrap();
+    over_budget(export(&owner, "b", "web"), "2.00");
+}
+
+#[test]
+fn a_sku_cannot_lose_its_price_unnoticed() {
+    let (mut world, web) = limited(100);
+    let sku = world.state.targets(world.get(&web), Kind::InstanceSku).next().unwrap();
+    let mut put = world.put_command(&sku, world.get(&sku).spec.to_json());
+    for (price, is_valid) in [
+        ("4,50 EUR", false),
+        ("4.50 €", false),
+        ("4.50", false),
+        ("4.50 eur", false),
+        ("4.50 EUO", false),
+        ("4.50 EUR", true),
+    ] {
+        put.annotations.insert(MONTHLY_PRICE.into(), price.into());
+        assert_eq!(crate::check_sku_price(&put).is_ok(), is_valid, "{price}");
+    }
+    world.apply(Command::Put(Box::new(put))).unwrap();
+    refused(world.delete(&sku), crate::RefusalClass::Conflict, "would become free");
+    let listed = json!([{"item": "instance", "variant": "dxs", "monthly": "4.50"}]);
+    world.put(&price_list("first"), prices("2027-01-01", listed)).unwrap();
+    world.deleted(&sku);
 }

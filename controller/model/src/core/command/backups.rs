@@ -92,6 +92,6 @@ pub struct BackupRecord {
 pub struct ScheduleCommand {
     /// The uid of the schedule.
     pub schedule: Uuid,
-    /// Its refused backups; `None` once there are none.
+    /// The schedule's refused backups; `None` once there are none.
     pub refused: Option<RefusedBackups>,
 }

@@ -53,4 +53,13 @@ pub enum FailoverStep {
     Lifted(u64),
     /// An attempt to fence the host has failed. Ignored unless the host has been unreachable since this time.
     Obstructed(Timestamp, FenceObstacle),
+    /// The result of an attempt to end the host's access to a Ceph pool.
+    CephRevoked {
+        /// The id of the revocation.
+        revocation: u64,
+        /// The id of the storage pool.
+        pool: Uuid,
+        /// The reason for a failure.
+        trouble: Option<String>,
+    },
 }

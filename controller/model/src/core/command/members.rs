@@ -15,6 +15,13 @@ pub struct MemberCommand {
     pub event: MemberEvent,
 }
 
+impl MemberCommand {
+    /// Returns whether this is an invitation that grants individual images.
+    pub(crate) fn names_images(&self) -> bool {
+        matches!(&self.event, MemberEvent::Invite { image_access: Some(access), .. } if !access.images.is_empty())
+    }
+}
+
 /// A change to the members of a tenant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "camelCase", deny_unknown_fields)]
@@ -23,7 +30,7 @@ pub enum MemberEvent {
     /// An operator creates the tenant with this uid and quota, and the account of its owner.
     Onboard { account: InvitedAccount, tenant_uid: Uuid, quota: Quota },
     /// An owner creates an account and its role assignment, unless the tenant has already created `limit` accounts.
-    /// With `image_access`, a second assignment lets the account use the tenant's images.
+    /// With `image_access`, a second assignment lets the account use images of the tenant.
     Invite {
         account: InvitedAccount,
         assignment_uid: Uuid,
@@ -39,7 +46,7 @@ pub enum MemberEvent {
     Remove { subject: String, is_operator: bool },
 }
 
-/// The uids of the objects that let an invited account use its tenant's images.
+/// The role and the assignment that let an invited account use images of its tenant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ImageAccess {
@@ -47,6 +54,9 @@ pub struct ImageAccess {
     pub role_uid: Uuid,
     /// The uid of the role assignment.
     pub assignment_uid: Uuid,
+    /// The names of the images. Entries of cluster version 6 have none, and grant all images through the role `image-user`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub images: Vec<String>,
 }
 
 /// A new account with an open invitation.

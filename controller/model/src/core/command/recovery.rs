@@ -52,7 +52,7 @@ pub struct StoredControlPlane {
 pub struct FetchedKit {
     /// The time of the request.
     pub at: Timestamp,
-    /// Its backup targets, by uid.
+    /// The kit's backup targets, by uid.
     pub targets: BTreeMap<Uuid, BackupTargetSpec>,
 }
 

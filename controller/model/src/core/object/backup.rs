@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use super::{CustomerKey, Failure, InstanceSettings, Object, SnapshotVolume, VolumeDetail};
 use crate::core::state::Name;
+use crate::core::version::ClusterVersion;
 
 /// Internal state of a backup.
 #[serde_with::skip_serializing_none]
@@ -146,6 +147,8 @@ pub struct BackupDisk {
     pub sku: Reference,
     /// The boot mode, if an image specified one.
     pub boot: Option<BootMode>,
+    /// Whether the volume was encrypted; unknown for backups from before cluster version 7.
+    pub encrypted: Option<bool>,
     /// Set if the tenant holds the key, which also applies to this backup.
     pub customer_key: Option<Box<CustomerKey>>,
     /// Uid of the backup whose chunks it reuses.
@@ -166,13 +169,19 @@ pub struct BackupDisk {
 }
 
 impl BackupDisk {
-    pub(crate) fn of(volume: &Object, spec: &BlockStorageSpec, detail: &VolumeDetail) -> BackupDisk {
+    pub(crate) fn of(
+        volume: &Object,
+        spec: &BlockStorageSpec,
+        detail: &VolumeDetail,
+        version: ClusterVersion,
+    ) -> BackupDisk {
         BackupDisk {
             volume: volume.urn.clone(),
             volume_uid: volume.uid,
             size_gb: spec.size_gb,
             sku: spec.sku_ref.clone(),
             boot: detail.boot,
+            encrypted: (version >= ClusterVersion::WITH_INHERITED_ENCRYPTION).then_some(detail.encrypted),
             customer_key: detail.customer_key.clone(),
             base: None,
             read_bytes: None,

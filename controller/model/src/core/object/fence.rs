@@ -46,6 +46,21 @@ pub struct BlocklistEntry {
     pub confirmed: bool,
 }
 
+/// The access to Ceph that a revoked or removed host still has.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CephRevocation {
+    /// Log index of the entry that began it.
+    pub id: u64,
+    /// Whether the host was revoked, so that its open sessions must end too. One that was only removed may still run Ceph's daemons.
+    pub is_distrusted: bool,
+    /// The addresses from which the host connects, by the id of the storage pool.
+    pub pools: BTreeMap<Uuid, Vec<IpAddr>>,
+    /// The reason why the last attempt failed.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub trouble: Option<String>,
+}
+
 /// The reason why the leader's last attempt to fence an unreachable host failed. Recorded from cluster version 5 on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

@@ -50,6 +50,9 @@ pub struct AccountDetail {
     pub purges: bool,
     /// A bucket whose object lock has stopped the last purge.
     pub locked_bucket: Option<String>,
+    /// The uids of the backup targets and buckets that used the account when a key was last revoked. Their backups are still in it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub backup_destinations: Vec<uuid::Uuid>,
 }
 
 impl AccountDetail {

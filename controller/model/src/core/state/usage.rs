@@ -16,6 +16,7 @@ use rempart_api::{ErrorCode, Kind, Urn};
 use super::{SHARED_TENANT, State};
 use crate::core::command::BatchStep;
 use crate::core::message::Message;
+use crate::core::object::Detail;
 use crate::core::object::Object;
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
@@ -111,22 +112,28 @@ impl State {
         }
     }
 
-    fn quota_of(&self, owner: &Urn) -> Option<&Quota> {
+    fn quota_of(&self, owner: &Urn) -> Option<Quota> {
         let found = match owner.kind() {
             Kind::Workspace => self.get(&owner.sibling(Kind::WorkspaceQuota, owner.name())),
             _ => self.get(owner),
+        }?;
+        let mut quota = match &found.detail {
+            Detail::DefaultQuota(defaults) => (**defaults).clone(),
+            _ => Quota::new(),
         };
-        match found.map(|object| &object.spec)? {
-            Spec::Tenant(spec) => Some(&spec.quota),
-            Spec::WorkspaceQuota(spec) => Some(&spec.quota),
-            _ => None,
+        match &found.spec {
+            Spec::Tenant(spec) => quota.extend(&spec.quota),
+            Spec::WorkspaceQuota(spec) => quota.extend(&spec.quota),
+            _ => return None,
         }
+        Some(quota)
     }
 
     /// Returns the usage and quota of a workspace, or of the tenant if `workspace` is empty.
     pub(crate) fn usage(&self, tenant: &str, workspace: &str) -> BTreeMap<Countable, Usage> {
         let owner = owner(tenant, workspace);
         let (sums, quota) = (self.sums_of(&owner), self.quota_of(&owner));
+        let quota = quota.as_ref();
         let usage = |countable| {
             let limit = quota.and_then(|quota| quota.get(&countable)).copied();
             (countable, Usage { used: sums.amount(countable), limit })
@@ -140,7 +147,7 @@ impl State {
     /// Returns the size in bytes up to which a new file of this downloaded image fits its tenant's quota.
     pub fn download_allowance(&self, image: &Object) -> u64 {
         let tenant = owner(image.urn.tenant(), "");
-        let limit = self.quota_of(&tenant).and_then(|quota| quota.get(&Countable::StorageGb));
+        let limit = self.quota_of(&tenant).and_then(|mut quota| quota.remove(&Countable::StorageGb));
         let Some(limit) = limit.filter(|_| image.urn.tenant() != SHARED_TENANT) else { return u64::MAX };
         let free_gb = limit.saturating_sub(self.sums_of(&tenant).amount(Countable::StorageGb));
         free_gb

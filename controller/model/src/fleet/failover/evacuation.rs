@@ -7,6 +7,7 @@ use crate::core::command::FailoverStep;
 use crate::core::conflicts::{Decision, Operation};
 use crate::core::object::{Detail, Object, RestoredFrom};
 use crate::core::state::State;
+use crate::core::version::ClusterVersion;
 use crate::fleet::migration::obstacle::MoveObstacle;
 use crate::fleet::migration::{MigrationPlan, subjects};
 use crate::storage::backups::backups_of;
@@ -130,11 +131,15 @@ impl State {
         })
     }
 
-    /// Returns the newest verified backup of a volume, and its point in time.
+    /// Returns the newest verified backup of a volume, and its point in time. One that may lack changes comes last.
     pub(crate) fn newest_backup(&self, volume: &Object) -> Option<(RestoredFrom, Timestamp)> {
         let usable = backups_of(self, &volume.urn, &[volume.uid])
             .filter(|(object, backup)| backup.is_verified() && !object.is_deleting());
-        let (object, backup) = usable.max_by_key(|(object, backup)| (backup.taken_at, object.created_at))?;
+        let (object, backup) = usable.max_by_key(|(object, backup)| {
+            let is_suspect =
+                self.core.version >= ClusterVersion::WITH_SAFEST_BACKUPS && object.may_lack_changes();
+            (!is_suspect, backup.taken_at, object.created_at)
+        })?;
         let size_gb = backup.disk(Some(volume.uid)).size_gb;
         let disk = Some(volume.uid).filter(|uid| *uid != backup.first.volume_uid);
         Some((RestoredFrom { backup: object.uid, volume: disk, size_gb }, backup.taken_at?))

@@ -28,6 +28,9 @@ impl Tx {
                     detail.fence_obstacle = Some(obstacle.clone());
                 }
             }),
+            FailoverStep::CephRevoked { revocation, pool, trouble } => {
+                self.record_ceph_revocation(host, *revocation, *pool, trouble.as_deref())
+            }
             FailoverStep::PoweredOff(since) => self.powered_off(host, *since)?,
             FailoverStep::BmcChecked { version, trouble } => {
                 self.bmc_checked(host, *version, trouble.as_deref())?

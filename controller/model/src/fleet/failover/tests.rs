@@ -9,6 +9,7 @@ mod power_off;
 mod protocol;
 mod provider_networks;
 mod recovery;
+mod revocation;
 mod routed;
 mod undo;
 

@@ -80,3 +80,16 @@ fn tokens_are_revoked_up_to_the_latest_put() {
     assert_eq!(world.state.revoked_until("alice"), None);
     assert!(world.put(&one, json!({ "subject": "" })).is_err());
 }
+
+#[test]
+fn tokens_stay_revoked_when_their_revocation_is_reused_or_deleted() {
+    let mut world = World::hostless();
+    world.upgrade(7);
+    let revocation = Urn::global(Kind::TokenRevocation, "lost");
+    let times = ["alice", "bob"].map(|subject| {
+        world.put(&revocation, json!({ "subject": subject })).unwrap();
+        Some(world.state.core.clock)
+    });
+    world.deleted(&revocation);
+    assert_eq!(["alice", "bob"].map(|subject| world.state.revoked_until(subject)), times);
+}

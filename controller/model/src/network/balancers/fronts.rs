@@ -21,7 +21,7 @@ enum Fitness {
     Draining,
     /// The host is to be the standby, but has not reported its front yet.
     Starting,
-    /// The host's agent has been rolled back to a release that ignores some of the balancer's settings.
+    /// The host's agent has been rolled back to a release that ignores some of the balancer's settings, or its HAProxy is too old.
     Outdated,
     ProxyFailed,
     Unreachable,
@@ -82,6 +82,7 @@ impl State {
                     && is_able(name)
                     && !has_failed(name)
                     && !self.is_outdated_for(balancer, name)
+                    && !self.is_unfit_for_grpc(balancer, name)
             });
             let Some(best) = candidates.min_by_key(|name| load.get(*name)) else { break };
             hosts.truncate(1);
@@ -100,7 +101,7 @@ impl State {
             None if balancer.spec.has_proxy() => is_holder,
             _ => is_holder || self.has_reported_addresses(balancer, name),
         };
-        if self.is_outdated_for(balancer, name) {
+        if self.is_outdated_for(balancer, name) || self.is_unfit_for_grpc(balancer, name) {
             Fitness::Outdated
         } else if host.drain.is_some() {
             Fitness::Draining

@@ -127,6 +127,7 @@ impl Tx {
         self.retain_certificates(balancer)?;
         self.check_proxy_count(balancer)?;
         self.check_agents_of_fronts(balancer)?;
+        self.state.check_grpc(balancer)?;
         self.check_members(balancer)
     }
 

@@ -294,7 +294,8 @@ impl<'a> BalancerVersion<'a> {
                 own.name(), own.target_port()
             )
         }));
-        caveats.extend(backends(self.balancer.spec).any(|backend| backend.uses_http2()).then(|| {
+        let mut hosts = self.balancer.object.service_hosts().iter();
+        caveats.extend(hosts.any(|host| state.may_repeat_calls(&self.balancer, host)).then(|| {
             message!(
                 "balancer.warning-grpc",
                 "if load balancer {name} runs on Debian 12, a gRPC call may be repeated when its member dies, and a stream that the \

@@ -48,7 +48,7 @@ impl Tx {
                 state: SnapshotState::Asked,
                 has_tpm: volume_detail.has_tpm,
             });
-            disks.push(BackupDisk::of(&volume, volume_spec, volume_detail));
+            disks.push(BackupDisk::of(&volume, volume_spec, volume_detail, self.state.core.version));
         }
         let mut disks = disks.into_iter();
         let Some(first) = disks.next() else { return Ok(()) };
@@ -56,7 +56,10 @@ impl Tx {
         let target = match (&bucket, &spec.target) {
             (Some(bucket), _) => self.state.get(bucket),
             (None, Some(name)) => self.state.get(&Urn::global(Kind::BackupTarget, name)),
-            (None, None) => self.state.of_kind(Kind::BackupTarget).next(),
+            (None, None) => self.state.of_kind(Kind::BackupTarget).min_by_key(|target| {
+                self.state.core.version >= ClusterVersion::WITH_SAFEST_BACKUPS
+                    && matches!(&target.spec, Spec::BackupTarget(target) if target.same_disk)
+            }),
         };
         let Some(target) = target.filter(|target| !target.is_deleting()) else {
             let why = match &spec.target {
@@ -347,6 +350,7 @@ impl Tx {
             );
             return Err(Refusal::invalid_at("/spec/sizeGB", why));
         }
+        self.state.inherit_encryption(object, self.state.was_encrypted(disk), false);
         if let Detail::Volume(detail) = &mut object.detail {
             detail.boot = disk.boot;
             detail.has_tpm |= disk.has_tpm && !wants_new_tpm(&object.extensions);

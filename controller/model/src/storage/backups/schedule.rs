@@ -129,7 +129,9 @@ fn expired_backups<'a>(
     zone: &LocalZone,
     series: &[(&'a Object, &BackupDetail)],
 ) -> Vec<&'a Object> {
-    let history = series.iter().map(|(backup, detail)| (backup.created_at, detail.is_verified()));
+    let history = series
+        .iter()
+        .map(|(backup, detail)| (backup.created_at, detail.is_verified() && !backup.may_lack_changes()));
     retention::expired(spec, zone, history).into_iter().map(|position| series[position].0).collect()
 }
 

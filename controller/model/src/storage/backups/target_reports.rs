@@ -130,7 +130,9 @@ impl Tx {
     fn reconstruct(&self, collection: &Urn, found: &FoundBackup) -> Option<BackupRecord> {
         let uid = *found.sizes_gb.keys().next()?;
         let of_volume = self.state.by_uid(uid).and_then(|volume| match (&volume.spec, &volume.detail) {
-            (Spec::BlockStorage(spec), Detail::Volume(detail)) => Some(BackupDisk::of(volume, spec, detail)),
+            (Spec::BlockStorage(spec), Detail::Volume(detail)) => {
+                Some(BackupDisk::of(volume, spec, detail, self.state.core.version))
+            }
             _ => None,
         });
         let mut disks = backups_of(&self.state, collection, &[uid]).flat_map(|(_, backup)| backup.disks());

@@ -4,6 +4,7 @@ use rempart_api::object_storage::{GatewayHealth, ObjectGatewaySpec};
 use rempart_api::{Kind, Urn};
 use x509_parser::pem::Pem;
 
+use crate::core::command::PutCommand;
 use crate::core::explanation::Explanation;
 use crate::core::object::{Detail, GatewayReport, Object};
 use crate::core::refusal::{Faults as _, FieldError, MAX_LISTED, Refusal, list_names};
@@ -11,6 +12,7 @@ use crate::core::spec::secret::check_stored;
 use crate::core::spec::{Admission, Admitted, Spec, SpecRules, StatusFields, check_count, without};
 use crate::core::state::State;
 use crate::core::tx::{ObjectChange, Tx};
+use crate::core::version::ClusterVersion;
 use crate::network::certificates::facts::normalise_pem;
 
 const MAX_AUTHORITY_BYTES: usize = 16_384;
@@ -184,13 +186,13 @@ fn host_of(url: &str) -> String {
 
 impl State {
     /// Returns whether a backup target or bucket is at the object gateway, and volumes may be in the gateway's Ceph cluster.
-    pub fn shares_ceph_with_volumes(&self, destination: &Object) -> bool {
+    pub fn shares_ceph_with_volumes(&self, destination: &Spec) -> bool {
         self.is_in_own_ceph(destination) && self.of_kind(Kind::Host).any(|host| has_ceph_pool(host))
     }
 
     /// Returns whether a backup target or bucket is at the object gateway, unless that has a Ceph cluster of its own.
-    pub fn is_in_own_ceph(&self, destination: &Object) -> bool {
-        let endpoint = match &destination.spec {
+    pub fn is_in_own_ceph(&self, destination: &Spec) -> bool {
+        let endpoint = match destination {
             Spec::BackupTarget(target) => target.endpoint.as_ref(),
             Spec::BackupBucket(bucket) => Some(&bucket.endpoint),
             _ => None,
@@ -202,6 +204,29 @@ impl State {
     }
 }
 
+/// Checks that a backup target or bucket would survive the loss of the volumes' Ceph cluster. One that is already there can be updated.
+///
+/// # Errors
+/// If it would not, and `sameDisk` does not accept that.
+pub fn check_separate_ceph(state: &State, put: &PutCommand) -> Result<(), Refusal> {
+    let is_accepted = match &put.spec {
+        Spec::BackupTarget(target) => target.same_disk,
+        Spec::BackupBucket(bucket) => {
+            bucket.same_disk || state.core.version < ClusterVersion::WITH_GUARDED_BACKUP_BUCKETS
+        }
+        _ => return Ok(()),
+    };
+    let was_shared = state.get(&put.urn).is_some_and(|old| state.shares_ceph_with_volumes(&old.spec));
+    if is_accepted || was_shared || !state.shares_ceph_with_volumes(&put.spec) {
+        return Ok(());
+    }
+    let why = message!(
+        "backup.same-ceph-refused",
+        "is in the same Ceph cluster as the volumes, so one failure would lose both; choose another S3 service, or set sameDisk"
+    );
+    Err(Refusal::invalid_at("/spec/endpoint", why))
+}
+
 /// Warns about a backup target or bucket that would be lost together with the volumes.
 pub(crate) fn explain_shared_ceph(state: &State, destination: &Object) -> Option<Explanation> {
     let why = message!(
@@ -209,7 +234,7 @@ pub(crate) fn explain_shared_ceph(state: &State, destination: &Object) -> Option
         "This bucket is in the same Ceph cluster as the volumes, so the loss of that cluster also loses their backups. Keep \
          backups at another site too."
     );
-    state.shares_ceph_with_volumes(destination).then(|| Explanation::shared("SameCeph", why))
+    state.shares_ceph_with_volumes(&destination.spec).then(|| Explanation::shared("SameCeph", why))
 }
 
 /// Returns the backup targets or buckets, as `kind` says, for which `change` can alter [`explain_shared_ceph`].

@@ -255,11 +255,12 @@ fn guests_reach_s3_under_every_policy_and_lose_the_admin_api_with_the_servers() 
 }
 
 #[test]
-fn backup_target_in_the_ceph_of_the_volumes_gets_a_warning() {
+fn backup_destination_in_the_ceph_of_the_volumes_needs_same_disk() {
     let mut world = World::with_account();
+    world.upgrade(7);
     let target = Urn::global(Kind::BackupTarget, "s3");
     let spec = |endpoint: &str| json!({ "place": "s3://backups", "endpoint": endpoint, "accessKeyId": "a", "secretAccessKey": "b" });
-    let is_shared = |world: &World| world.state.shares_ceph_with_volumes(world.get(&target));
+    let is_shared = |world: &World| world.state.shares_ceph_with_volumes(&world.get(&target).spec);
     world.created(&target, spec("https://S3.example.eu:443/"));
     assert!(!is_shared(&world), "no volume can be in Ceph");
     let mut report = host_report();
@@ -268,11 +269,37 @@ fn backup_target_in_the_ceph_of_the_volumes_gets_a_warning() {
             .unwrap();
     world.join("h9", "a", report);
     assert!(is_shared(&world));
+    let mut check = |urn: &Urn, same_disk: bool| {
+        let mut body = spec("https://s3.example.eu");
+        body["sameDisk"] = same_disk.into();
+        let put = world.put_command(urn, body);
+        crate::check_separate_ceph(&world.state, &put).is_ok()
+    };
+    for urn in [target.with_name("new"), in_workspace(Kind::BackupBucket, "new")] {
+        assert!(!check(&urn, false) && check(&urn, true), "{urn}");
+    }
+    assert!(check(&target, false), "an existing target can be updated");
     world.updated(&object_gateway(), gateway_with("separateCeph", json!(true)));
     assert!(!is_shared(&world));
     world.updated(&object_gateway(), gateway_spec());
     world.updated(&target, spec("https://s3.example.fr"));
     assert!(!is_shared(&world));
+}
+
+#[test]
+fn purge_spares_backups_whose_key_is_revoked_or_whose_bucket_is_newer_than_the_plan() {
+    let mut world = World::with_account();
+    world.upgrade(7);
+    let key = world.get(&s3_account()).account_detail().unwrap().keys[0].access_key.clone();
+    let planned = world.plan(&s3_account(), "purge", json!({})).unwrap().batch.unwrap();
+    let bucket = in_workspace(Kind::BackupBucket, "own");
+    let spec = json!({ "place": "s3://backups", "endpoint": "https://s3.example.eu", "accessKeyId": key, "secretAccessKey": "b" });
+    world.created(&bucket, spec);
+    assert!(world.apply(Command::Batch(Box::new(planned))).unwrap_err().detail.contains("holds the backups"));
+    world.workflow(&s3_account(), "revoke-access-key", json!({ "accessKey": key })).unwrap();
+    assert!(world.plan(&s3_account(), "purge", json!({})).unwrap_err().detail.contains("holds the backups"));
+    world.deleted(&bucket);
+    world.workflow(&s3_account(), "purge", json!({})).unwrap();
 }
 
 /// Interleaves requests, late reports, suspensions and restores.

@@ -1,5 +1,7 @@
 //! The workflows of object storage accounts, and their steps: adding and revoking a key, and purging.
 
+use std::sync::Arc;
+
 use rempart_api::object_storage::{
     AccessKey, MAX_KEYS, ObjectStorageAccountSpec, PurgeAccount, RevokeAccessKey, RotateAccessKey,
 };
@@ -14,6 +16,7 @@ use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::core::state::permissions::VerbSet;
 use crate::core::tx::{Deletion as _, Tx};
+use crate::core::version::ClusterVersion;
 use crate::notifications::queue::affected;
 
 /// Returns an access key ID of 20 characters, as AWS has them, from the last 90 bits of a uid. Those include all its random bits.
@@ -30,21 +33,30 @@ pub(super) fn new_key(id: String, now: Timestamp) -> AccessKey {
 }
 
 impl State {
-    /// Returns a backup bucket of the account's tenant, or a backup target, that uses a key of the account.
-    fn backup_destination_in<'a>(&'a self, account: &'a Object) -> Option<&'a Urn> {
-        let keys = &account.account_detail()?.keys;
+    /// Returns the backup buckets of the account's tenant, and the backup targets, that use a key of the account or did until it was
+    /// revoked.
+    fn backup_destinations_in<'a>(&'a self, account: &'a Object) -> impl Iterator<Item = &'a Arc<Object>> {
         let buckets = self.of_tenant(Kind::BackupBucket, account.urn.tenant());
-        let mut destinations =
-            buckets.chain(self.of_kind(Kind::BackupTarget)).filter(|one| !one.is_deleting());
-        let found = destinations.find(|destination| {
+        buckets.chain(self.of_kind(Kind::BackupTarget)).filter(|destination| {
+            let Some(detail) = account.account_detail() else { return false };
             let id = match &destination.spec {
                 Spec::BackupBucket(bucket) => Some(&bucket.access_key_id),
                 Spec::BackupTarget(target) => target.access_key_id.as_ref(),
                 _ => None,
             };
-            keys.iter().any(|key| Some(&key.access_key) == id)
-        });
-        Some(&found?.urn)
+            let has_key = detail.keys.iter().any(|key| Some(&key.access_key) == id);
+            !destination.is_deleting() && (has_key || detail.backup_destinations.contains(&destination.uid))
+        })
+    }
+
+    fn check_holds_no_backups(&self, account: &Object) -> Result<(), Refusal> {
+        let Some(destination) = self.backup_destinations_in(account).next() else { return Ok(()) };
+        Err(Refusal::conflict(message!(
+            "s3.holds-backups",
+            "{} holds the backups of {}; delete that first if they may be lost",
+            account.urn,
+            destination.urn
+        )))
     }
 
     /// Returns whether an account belongs to a tenant that is being deleted. Only an operator can purge it then.
@@ -74,12 +86,7 @@ impl Plan<PurgeAccount, ObjectStorageAccountSpec> for Planner<'_> {
             self.authorise(urn, VerbSet::DELETE, "delete")?;
         }
         let account = self.state().get(urn).cloned().ok_or_else(|| Refusal::not_found(urn))?;
-        if let Some(destination) = self.state().backup_destination_in(&account) {
-            return Err(Refusal::conflict(message!(
-                "s3.holds-backups",
-                "{urn} holds the backups of {destination}; delete that first if they may be lost"
-            )));
-        }
+        self.state().check_holds_no_backups(&account)?;
         self.depend_on(&account);
         self.push(BatchStep::Purge(urn.clone()))
     }
@@ -136,7 +143,14 @@ impl Tx {
     }
 
     pub(crate) fn revoke_access_key(&mut self, urn: &Urn, id: &str) -> Result<(), Refusal> {
-        self.change_keys(urn, "revoke-key", |AccountDetail { keys, revoked, .. }| {
+        let mut destinations = Vec::new();
+        if self.state.core.version >= ClusterVersion::WITH_GUARDED_BACKUP_BUCKETS {
+            destinations.extend(
+                self.state.backup_destinations_in(&*self.expect(urn)?).map(|destination| destination.uid),
+            );
+        }
+        self.change_keys(urn, "revoke-key", |AccountDetail { keys, revoked, backup_destinations, .. }| {
+            *backup_destinations = destinations;
             // The message does not repeat the text, which may be a secret key that was pasted by mistake.
             let why = message!(
                 "s3.unknown-key",
@@ -151,6 +165,10 @@ impl Tx {
     }
 
     pub(crate) fn purge_account(&mut self, urn: &Urn) -> Result<(), Refusal> {
+        // A destination may have been created since the request was planned.
+        if self.state.core.version >= ClusterVersion::WITH_GUARDED_BACKUP_BUCKETS {
+            self.state.check_holds_no_backups(&*self.expect(urn)?)?;
+        }
         self.delete_resource(urn.clone())?;
         self.change_account(urn, |detail| {
             (detail.purges, detail.locked_bucket) = (true, None);

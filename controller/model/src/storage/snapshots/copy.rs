@@ -75,6 +75,7 @@ impl Tx {
                 ),
             ));
         }
+        self.state.inherit_encryption(object, source.encrypted, source.customer_key.is_some());
         // Pooled volumes have no backing image.
         let content = source.content.clone().filter(|_| source.pool.is_none() && object.pool().is_none());
         self.assign_volume(object, &placement.host);

@@ -140,6 +140,10 @@ impl Tx {
         for member in &detail.volumes {
             let volume = self.expect(&member.volume)?;
             self.check_snapshot_source(Operation::RestoreSnapshot, &volume)?;
+            if self.state.core.version >= ClusterVersion::WITH_PROTECTED_DATA {
+                volume.check_not_protected()?;
+                self.attached_to(&volume.urn).map_or(Ok(()), |instance| instance.check_not_protected())?;
+            }
             if let Some(user) = self.state.referrers(&member.volume).find(|user| is_on(user)) {
                 return Err(Refusal::restore_under_guest(&member.volume, &user.urn));
             }

@@ -1,13 +1,17 @@
-//! Volume encryption. A volume is encrypted if its storage SKU required it at creation; later changes to the SKU have no effect.
+//! Volume encryption. A volume is encrypted if its storage SKU required it at creation, or if it is a copy of an encrypted volume.
+//! Later changes to the SKU have no effect.
 //!
 //! Keys are not in `State`. Controllers derive each volume's key from the root key and its uid, so a restored cluster also has the
 //! keys of volumes created after its backup. Alternatively the tenant holds the key and supplies it (`storage/volumes/unlock.rs`).
 
 use rempart_api::Kind;
-use rempart_api::storage::ENCRYPTION;
+use rempart_api::backup::RESTORED_FROM;
+use rempart_api::snapshot::COPIED_FROM;
+use rempart_api::storage::{DECRYPT, ENCRYPTION};
+use rempart_api::workflow::predecessors;
 
 use crate::core::command::PutCommand;
-use crate::core::object::{Detail, Object};
+use crate::core::object::{BackupDisk, Detail, Object};
 use crate::core::refusal::FieldError;
 use crate::core::spec::Spec;
 use crate::core::state::State;
@@ -38,7 +42,7 @@ impl State {
         sku.extensions.get(extension).map(String::as_str)
     }
 
-    /// Sets the encryption mode of a new volume from its SKU.
+    /// Sets the encryption mode of a new volume from its SKU, and from the boot volume that it replaces in a rebuild.
     pub(crate) fn admit_encryption(&self, volume: &mut Object) {
         let mode = self
             .sku_extension(volume, ENCRYPTION)
@@ -47,6 +51,42 @@ impl State {
             detail.encrypted = matches!(mode, Some(LUKS | CUSTOMER_KEY));
             detail.customer_key = (mode == Some(CUSTOMER_KEY)).then(Box::default);
         }
+        let is_copy = [COPIED_FROM, RESTORED_FROM].iter().any(|key| volume.extensions.contains_key(*key));
+        let names = predecessors(&volume.annotations).filter(|_| !is_copy);
+        let replaced: Vec<&Object> =
+            names.filter_map(|name| self.get(&volume.urn.with_name(name))).map(|old| &**old).collect();
+        for old in replaced {
+            if let Detail::Volume(old) = &old.detail {
+                self.inherit_encryption(volume, old.encrypted, old.customer_key.is_some());
+            }
+        }
+    }
+
+    /// Gives a new volume at least the encryption of its source, unless the request asks for that of its SKU.
+    pub(crate) fn inherit_encryption(&self, volume: &mut Object, encrypted: bool, has_customer_key: bool) {
+        let is_waived = volume.extensions.get(DECRYPT).is_some_and(|value| value == "on");
+        if is_waived || self.core.version < ClusterVersion::WITH_INHERITED_ENCRYPTION {
+            return;
+        }
+        if let Detail::Volume(detail) = &mut volume.detail {
+            detail.encrypted |= encrypted;
+            if has_customer_key {
+                detail.customer_key.get_or_insert_default();
+            }
+        }
+    }
+
+    /// Returns whether a backup is of an encrypted volume. Backups did not record that before cluster version 7, so the volume
+    /// decides for those, or else its SKU.
+    pub(crate) fn was_encrypted(&self, disk: &BackupDisk) -> bool {
+        if let Some(encrypted) = disk.encrypted {
+            return encrypted;
+        }
+        if let Some(Detail::Volume(volume)) = self.by_uid(disk.volume_uid).map(|volume| &volume.detail) {
+            return volume.encrypted;
+        }
+        let sku = self.resolve(&disk.sku, Kind::StorageSku, &disk.volume).ok().and_then(|sku| self.get(&sku));
+        sku.and_then(|sku| sku.extensions.get(ENCRYPTION)).is_some_and(|mode| mode != "none")
     }
 }
 

@@ -68,6 +68,32 @@ fn detached_later_protected_and_snapshotted_volumes_keep_their_data() {
 }
 
 #[test]
+fn the_volumes_of_pods_are_not_rolled_back_with_their_node() {
+    let (mut world, db) = backed_up();
+    let label = rempart_api::workspace::KUBERNETES_CLUSTER_LABEL;
+    world.edit(&volume("a"), |put| _ = put.labels.insert(label.into(), "prod".into())).unwrap();
+    assert!(roll_back(&mut world, &db).unwrap().warnings[0].contains("belongs to Kubernetes"));
+    world.converge();
+    assert_eq!(names(&world, &db, Kind::BlockStorage), ["db-boot-2", "a", "b-2"]);
+}
+
+#[test]
+fn protection_refuses_the_restore_of_a_snapshot() {
+    let (mut world, db) = backed_up();
+    let snapshot = in_workspace(Kind::Snapshot, "s");
+    world.created(&snapshot, json!({"instanceRef": db}));
+    world.stop(&db).unwrap();
+    world.converge();
+    for protected in [db, volume("b")] {
+        world.protect(&protected, "on").unwrap();
+        assert!(world.revert(&snapshot).unwrap_err().detail.contains("deletion protection"));
+        world.protect(&protected, "off").unwrap();
+        world.converge();
+    }
+    world.revert(&snapshot).unwrap();
+}
+
+#[test]
 fn old_volumes_outlive_a_restore_that_is_given_up() {
     let (mut world, db) = backed_up();
     world.stop(&db).unwrap();

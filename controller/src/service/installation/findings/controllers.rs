@@ -124,6 +124,18 @@ pub(super) fn check_controller(facts: &FindingInputs<'_>, replica: &Replica, fin
         }
         return;
     };
+    if own.missing_history > 0 {
+        let message = message!(
+            "health.history-missing",
+            "Controller {id} lacks the audit entries and usage records of {} log entries, so it serves no statements or backups.",
+            own.missing_history
+        );
+        let next = message!(
+            "health.history-missing-fix",
+            "Wait while that number falls. Otherwise search its log for \"audit trail\", and keep the older controllers"
+        );
+        add_finding(findings, Urgency::Soon, "history-missing", message, next);
+    }
     match (&status.waiting_for, votes(replica)) {
         (Some(why), true) => {
             let message = format!("Controller {id} ({address}) needs {why}.");

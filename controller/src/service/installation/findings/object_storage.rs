@@ -29,7 +29,7 @@ impl ObjectStorageFacts<'_> {
                     .is_some_and(|detail| !detail.purges && detail.usage.is_some_and(has_buckets))
         });
         let targets =
-            state.of_kind(Kind::BackupTarget).filter(|target| state.shares_ceph_with_volumes(target));
+            state.of_kind(Kind::BackupTarget).filter(|target| state.shares_ceph_with_volumes(&target.spec));
         ObjectStorageFacts {
             report: state.gateway_report(),
             abandoned: accounts.map(|account| &account.urn).collect(),

@@ -137,6 +137,8 @@ impl Fixture {
             waiting_long: self.waiting,
             without_backup: self.without_backup,
             suspect_backups: 0,
+            ceph_revocations: &[],
+            image_grants: &[],
             held_month: None,
             audit_stream: rempart_api::audit::tree::AuditStream::default(),
         })

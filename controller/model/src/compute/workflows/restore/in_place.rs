@@ -9,6 +9,7 @@ use rempart_api::hardware::HardwareProfile;
 use rempart_api::workflow::{
     ChangeAction, KeepReason, NetworkOptions, ORIGINAL_IMAGE_ANNOTATION, Restore, predecessors,
 };
+use rempart_api::workspace::KUBERNETES_CLUSTER_LABEL;
 use rempart_api::{Kind, Urn};
 
 use super::apply_metadata;
@@ -64,6 +65,18 @@ impl Planner<'_> {
             // The boot volume is replaced even if a rebuild has given it another serial.
             let present =
                 unmatched.iter().position(|volume| position == 0 || has_serial_of(volume, disk.volume_uid));
+            // A pod's volume only happened to be on this node, and its claim names the present volume.
+            if position > 0
+                && (copy.labels.contains_key(KUBERNETES_CLUSTER_LABEL)
+                    || present.is_some_and(|position| belongs_to_kubernetes(unmatched[position])))
+            {
+                self.warn(message!(
+                    "restore.kubernetes-volume-skipped",
+                    "{} belongs to Kubernetes, and is not restored",
+                    disk.volume
+                ));
+                continue;
+            }
             let new = match present.map(|position| unmatched.remove(position)) {
                 Some(old) => self.replace_with_copy(&instance, old, copy, request.keep_volumes)?,
                 None => {
@@ -93,7 +106,7 @@ impl Planner<'_> {
                 "{earlier} has the data from before an unfinished rebuild or restore, and is kept"
             ));
         }
-        for volume in unmatched {
+        for volume in unmatched.into_iter().filter(|volume| !belongs_to_kubernetes(volume)) {
             self.warn(message!(
                 "restore.volume-not-in-backup",
                 "{} is not in the backup, and stays attached with its present data",
@@ -200,6 +213,10 @@ impl Planner<'_> {
         }
         Ok(PendingDataVolume { volume, replaces: Some(old.uid), delete_old: reason.is_none() })
     }
+}
+
+fn belongs_to_kubernetes(volume: &Object) -> bool {
+    volume.labels.contains_key(KUBERNETES_CLUSTER_LABEL)
 }
 
 /// Returns how often `instance` had been reinitialised at the time of the backup, so that cloud-init does not repeat its first boot.

@@ -9,9 +9,15 @@ fn routes(world: &World) -> Vec<DesiredRoute> {
     frontends(world).remove(0).http.unwrap().routes
 }
 
+fn report_grpc(world: &mut World, host: &str, supports_grpc: bool) {
+    let report = world.state.host_detail(host).unwrap().report.clone();
+    world.join(host, "a", HostReport { supports_grpc, ..report });
+}
+
 #[test]
 fn routes_have_their_own_members_and_are_ordered_by_specificity() {
     let mut world = https();
+    ["h2", "h3"].into_iter().for_each(|host| report_grpc(&mut world, host, true));
     for route in ["/a/long/path/", "*.eu", "*.a.eu/x", "B.a.eu.", "b.a.eu/x", "/a/long/path"] {
         configure(&mut world, json!({"route": route, "addRoute": true, "addMembers": ["client"]})).unwrap();
     }
@@ -123,4 +129,22 @@ fn routes_need_current_agents_on_the_hosts_of_members_and_fronts() {
     run_agent(&mut world, "h2", "0.4.0");
     assert_eq!([choose(&mut world, 0), reason(&world, &balancer())], ["h3 h2", "AgentTooOld"]);
     configure(&mut world, json!({"removeRoutes": ["/api"]})).unwrap();
+}
+
+#[test]
+fn grpc_is_offered_only_on_hosts_whose_proxy_is_safe() {
+    let mut world = https();
+    let grpc = |route: &str| json!({"route": route, "addRoute": true, "http2": true});
+    report_grpc(&mut world, "h2", true);
+    configure(&mut world, grpc("/old")).unwrap();
+    report_grpc(&mut world, "h2", false);
+    refused(configure(&mut world, grpc("/new")), crate::RefusalClass::Invalid, "use a tcp port");
+    configure(&mut world, json!({"route": "/old", "targetPort": 9})).unwrap();
+    let before = choose(&mut world, 0);
+
+    super::public::join(&mut world, 9);
+    assert_eq!(choose(&mut world, 0), before);
+    report_grpc(&mut world, "h9", true);
+    configure(&mut world, grpc("/new")).unwrap();
+    assert!(choose(&mut world, 0).starts_with("h9"));
 }

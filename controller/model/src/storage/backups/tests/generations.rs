@@ -238,6 +238,22 @@ fn untracked_changes_put_the_backups_since_the_last_full_read_in_doubt() {
     let is_doubted = |name| world.status(&backup(name))["conditions"][0]["reason"] == "UntrackedChanges";
     let doubted: Vec<_> = backups.iter().map(|(name, _)| *name).filter(|name| is_doubted(*name)).collect();
     assert_eq!(doubted, ["d", "other-c", "e"]);
+
+    world.upgrade(7);
+    for name in ["c", "e"] {
+        world.back_up(&backup(name), BackupEvent::Checked(true));
+    }
+    let (recovered, _) = world.state.newest_backup(world.get(&volume("data"))).unwrap();
+    assert_eq!(recovered.backup, world.get(&backup("c")).uid);
+}
+
+#[test]
+fn the_default_target_is_on_another_disk_if_possible() {
+    let mut world = upgraded();
+    (5..=7).for_each(|version| world.upgrade(version));
+    world.created(&target().with_name("demo"), json!({ "place": "/mnt/demo", "sameDisk": true }));
+    world.created(&backup("monday"), of_volume("data"));
+    assert_eq!(detail(&world, "monday").target_urn(), target());
 }
 
 #[test]

@@ -1,4 +1,4 @@
-use rempart_api::storage::ENCRYPTION;
+use rempart_api::storage::{DECRYPT, ENCRYPTION};
 use rempart_api::{Kind, Urn};
 use serde_json::json;
 
@@ -40,6 +40,46 @@ fn volume_keeps_its_initial_encryption() {
     assert!(is_encrypted(&world, "data"));
     world.created(&volume("late"), volume_spec(1));
     assert!(!is_encrypted(&world, "late"));
+}
+
+#[test]
+fn a_copy_keeps_the_encryption_of_its_source_unless_the_request_waives_it() {
+    for mode in ["luks", "customer-key"] {
+        let mut world = World::with_active_instance();
+        world.upgrade(7);
+        put_sku(&mut world, mode).unwrap();
+        world.created(&volume("data"), volume_spec(1));
+        world.updated(&instance("vm"), instance_with("boot", data_volumes(&["data"])));
+        world.report("h1");
+        if mode == "customer-key" {
+            let key = crate::CustomerKey { recipient: "a".into(), secret: "s".into() };
+            let unlock =
+                crate::UnlockCommand { urn: volume("data"), uid: world.get(&volume("data")).uid, key };
+            world.apply(Command::Unlock(Box::new(unlock))).unwrap();
+        }
+        world
+            .created(&in_workspace(Kind::Snapshot, "s"), json!({ "blockStorageRef": "block-storages/data" }));
+        world.report("h1");
+        put_sku(&mut world, "none").unwrap();
+        for (name, decrypt) in [("kept", "off"), ("plain", "on")] {
+            let mut put = world.put_command(&volume(name), volume_spec(1));
+            put.extensions.insert(rempart_api::snapshot::COPIED_FROM.to_owned(), "s".to_owned());
+            put.extensions.insert(DECRYPT.to_owned(), decrypt.to_owned());
+            world.apply(Command::Put(put.into())).unwrap();
+        }
+        assert!(is_encrypted(&world, "kept") && !is_encrypted(&world, "plain"));
+        assert_eq!(world.status(&volume("kept"))["customerKey"] == true, mode == "customer-key");
+    }
+}
+
+#[test]
+fn a_rebuild_keeps_the_encryption_that_the_sku_no_longer_has() {
+    let mut world = World::for_workflows();
+    put_sku(&mut world, "luks").unwrap();
+    let web = world.launched("web", json!({}));
+    put_sku(&mut world, "none").unwrap();
+    world.workflow(&web, "rebuild", json!({})).unwrap();
+    assert!(is_encrypted(&world, "web-boot") && is_encrypted(&world, "web-boot-2"));
 }
 
 #[test]
