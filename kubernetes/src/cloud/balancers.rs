@@ -112,7 +112,16 @@ impl ReconcileRound<'_> {
                     .patch(service, "", json!({ "metadata": { "finalizers": finalizers } }))
                     .await?
             {
-                self.provide_balancer(service, members).await?;
+                let outcome = self.provide_balancer(service, members).await;
+                if outcome.is_err()
+                    && let Err(error) = self.restrict_balancer(service).await
+                {
+                    tracing::warn!(
+                        service = text(service, "/metadata/name"),
+                        "cannot apply the source ranges: {error:#}"
+                    );
+                }
+                return outcome;
             }
             return Ok(());
         }
@@ -170,6 +179,20 @@ impl ReconcileRound<'_> {
             .copied()
             .collect();
         self.retire(&surplus, &pinned_addresses(service)).await.map(drop)
+    }
+
+    /// Applies the source ranges of a service whose other changes have been refused, as far as they restrict its balancer.
+    async fn restrict_balancer(&self, service: &Value) -> anyhow::Result<()> {
+        let existing = |wanted: Kind| {
+            self.parts_of(service).iter().find(|(kind, _)| *kind == wanted).map(|(_, part)| *part)
+        };
+        let Some(balancer) = existing(Kind::LoadBalancer) else { return Ok(()) };
+        let group = existing(Kind::SecurityGroup).map(|group| &group.spec);
+        let mut writes = Vec::new();
+        for part in parts::restrictions(service, &balancer.spec, group)? {
+            writes.extend(self.write(service, &part, existing(part.kind))?);
+        }
+        self.apply(writes).await.map(drop)
     }
 
     /// Writes the addresses of a balancer's NIC into the status of its service.

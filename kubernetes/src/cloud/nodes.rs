@@ -18,6 +18,8 @@ const UNINITIALIZED: &str = "node.cloudprovider.kubernetes.io/uninitialized";
 const SHUTDOWN: &str = "node.cloudprovider.kubernetes.io/shutdown";
 /// The taint that makes Kubernetes delete a node's pods and detach its volumes without waiting for its kubelet.
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
+/// The value that tells this controller's own taint from an administrator's.
+const INSTANCE_GONE: &str = "rempart-instance-gone";
 /// The longest wait for that. A pod that tolerates the taint keeps its volumes.
 const DETACH_TIMEOUT_MS: i64 = 120_000;
 /// The annotation with the kubelet's `--node-ip`.
@@ -67,6 +69,7 @@ impl ReconcileRound<'_> {
                 None => Ok(()),
             };
         };
+        self.return_to_service(node).await?;
         // The addresses come first, so that no pod is scheduled on a node without them.
         let addresses = self.addresses(node, instance);
         if node["status"]["addresses"] != addresses
@@ -82,7 +85,10 @@ impl ReconcileRound<'_> {
         let is_gone = !is_ready(node)
             && rempart_api::check_name(instance).is_ok()
             && self.workspace.find(Kind::Instance, instance).await?.is_none();
-        if is_gone && self.release_volumes(node).await? {
+        if !is_gone {
+            return self.return_to_service(node).await;
+        }
+        if self.release_volumes(node).await? {
             self.cluster.delete(node).await?;
             tracing::info!(
                 node = text(node, "/metadata/name"),
@@ -104,9 +110,20 @@ impl ReconcileRound<'_> {
             let since = Timestamp::deserialize(&taint["timeAdded"]).unwrap_or_default();
             return Ok(now().unix_ms() - since.unix_ms() > DETACH_TIMEOUT_MS);
         }
-        let added = json!({ "key": OUT_OF_SERVICE, "value": "nodeshutdown", "effect": "NoExecute", "timeAdded": now() });
+        let added = json!({ "key": OUT_OF_SERVICE, "value": INSTANCE_GONE, "effect": "NoExecute", "timeAdded": now() });
         let patch = json!({ "spec": { "taints": ([taints, &[added]].concat()) } });
         self.cluster.patch(node, "", patch).await.map(|_| false)
+    }
+
+    /// Removes the taint of [`Self::release_volumes`] from a node that is ready again, or whose instance has reappeared.
+    async fn return_to_service(&self, node: &mut Value) -> anyhow::Result<()> {
+        let is_own = |taint: &&Value| taint["key"] == OUT_OF_SERVICE && taint["value"] == INSTANCE_GONE;
+        let (own, others): (Vec<&Value>, Vec<&Value>) = items(node, "/spec/taints").iter().partition(is_own);
+        if !own.is_empty() {
+            let patch = json!({ "spec": { "taints": others } });
+            self.cluster.patch(node, "", patch).await?;
+        }
+        Ok(())
     }
 
     /// Returns a node's addresses. Kubernetes uses the first of each type, so those of `--node-ip` come first, and then IPv4.

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::cluster::{Kubernetes, TIMEOUT, cached_archive};
 use super::commands;
-use super::tenant::{build_drivers_image, in_workspace, owner_shell, start_cluster};
+use super::tenant::{build_drivers_image, in_workspace, owner_shell, start_cluster, with_server};
 use crate::traffic::fixture::{Fixture, address};
 
 const GUIDE: &str = include_str!("../../../docs/using/kubernetes-cloud-controller.md");
@@ -20,8 +20,7 @@ pub(super) fn install(fixture: &Fixture, cluster: &Kubernetes, server: &str) {
     run(&mut owner_shell(&fixture.cluster.layout, cluster.dir(), &in_workspace(account)))
         .expect("the guide's commands work");
     cluster.import(&cached_archive("kubernetes-drivers"), "registry.example");
-    let chart =
-        in_workspace(chart).replace("https://cloud.example", server).replace("10.0.0.2", &cluster.address(1));
+    let chart = with_server(&in_workspace(chart), server).replace("10.0.0.2", &cluster.address(1));
     cluster.run(&format!(
         r#"{} --set-json 'nodeSelector={{"kubernetes.io/hostname": "node-1"}}'"#,
         chart.trim_end()
@@ -184,6 +183,11 @@ async fn check_removal(fixture: &mut Fixture, cluster: &Kubernetes) {
     };
     cluster.run("kubectl delete node web-2");
     register(cluster, "renamed", Some("rempart://acme/w/web-2"));
+    let taint = "node.kubernetes.io/out-of-service";
+    cluster.run(&format!("kubectl taint node renamed {taint}=rempart-instance-gone:NoExecute"));
+    cluster
+        .until_succeeds(&format!("! kubectl get node renamed -o jsonpath={{.spec.taints}} | grep {taint}"))
+        .await;
     fixture.alice.act(&instance("web-2"), "stop").await.expect("accepted");
     cluster.until_succeeds("kubectl get node renamed -o jsonpath={.spec.taints} | grep node.cloudprovider.kubernetes.io/shutdown").await;
 

@@ -9,7 +9,7 @@ use rempart_tests::{ROUTER, built_image, repository, require_program, run};
 use serde_json::json;
 
 use super::commands;
-use super::tenant::{build_drivers_image, expose_api, owner_shell};
+use super::tenant::{build_drivers_image, expose_api, owner_shell, with_server};
 use crate::terraform::driver::TerraformCli;
 use crate::traffic::fixture::Fixture;
 
@@ -67,11 +67,11 @@ async fn guide_leads_to_a_pod_with_a_volume_and_a_public_address() {
         CHECKS.to_owned(),
         commands(GUIDE, "Delete the cluster").concat(),
     ]
-    .concat()
-    .replace("https://cloud.example", &server)
-    .replace("ssh control --", "ssh control -i ~/.ssh/id_ed25519 --")
-    .replace("cloud-controller -f -", "cloud-controller --set replicas=1 -f -")
-    .replace("csi -f -", "csi --set controller.replicas=1 -f -");
+    .concat();
+    let script = with_server(&script, &server)
+        .replace("ssh control --", "ssh control -i ~/.ssh/id_ed25519 --")
+        .replace("cloud-controller -f -", "cloud-controller --set replicas=1 -f -")
+        .replace("csi -f -", "csi --set controller.replicas=1 -f -");
     let shell = owner_shell(layout, &home, "");
     let mut user = Command::new("timeout");
     user.args(["50m", "nsenter"]).arg(format!("--net={}", fixture.external.namespace().display()));

@@ -50,6 +50,16 @@ pub(super) fn expose_api(fixture: &Fixture) -> String {
     format!("http://{ROUTER}:{port}")
 }
 
+/// Returns commands from the manual that install a chart, with `server` as the API. That has no certificate here.
+pub(super) fn with_server(commands: &str, server: &str) -> String {
+    commands
+        .replace(
+            "rempart.server=https://cloud.example",
+            &format!("rempart.server={server} --set rempart.allowPlainHttp=true"),
+        )
+        .replace("https://cloud.example", server)
+}
+
 /// Starts a control plane on the guests' external network. Returns it with the URL of Rempart's API.
 pub(super) async fn start_cluster(fixture: &Fixture) -> (Kubernetes, String) {
     let lan = Lan { namespace: fixture.external.namespace().to_owned(), prefix: "203.0.113" };

@@ -72,19 +72,46 @@ pub(super) fn of_service(
     let mut balancer = json!({ "nicRef": format!("nics/{name}"), "frontends": frontends.collect::<anyhow::Result<Vec<_>>>()? });
     let ranges = source_ranges(service)?;
     if !ranges.is_empty() {
-        let rules: Vec<Value> = ranges
-            .chunks(PEERS_PER_RULE)
-            .map(|peers| json!({ "direction": "ingress", "sourceRef": peers }))
-            .collect();
-        parts.push(BalancerPart {
-            kind: Kind::SecurityGroup,
-            name: name.clone(),
-            spec: json!({ "rules": rules }),
-        });
+        parts.push(security_group(&name, &ranges));
         balancer["securityGroupRef"] = format!("security-groups/{name}").into();
     }
     parts.push(BalancerPart { kind: Kind::LoadBalancer, name, spec: balancer });
     Ok(parts)
+}
+
+fn security_group(name: &str, ranges: &[IpNet]) -> BalancerPart {
+    let ranges: Vec<String> = ranges.iter().map(IpNet::to_string).collect();
+    let rules: Vec<Value> = ranges
+        .chunks(PEERS_PER_RULE)
+        .map(|peers| json!({ "direction": "ingress", "sourceRef": peers }))
+        .collect();
+    BalancerPart { kind: Kind::SecurityGroup, name: name.to_owned(), spec: json!({ "rules": rules }) }
+}
+
+/// Returns the parts that limit an existing balancer to the clients that its service still allows, without admitting any new one.
+/// `balancer` and `group` are the current specs.
+pub(super) fn restrictions(
+    service: &Value,
+    balancer: &Value,
+    group: Option<&Value>,
+) -> anyhow::Result<Vec<BalancerPart>> {
+    let mut ranges = source_ranges(service)?;
+    if ranges.is_empty() {
+        return Ok(Vec::new());
+    }
+    if let Some(group) = group.filter(|_| !balancer["securityGroupRef"].is_null()) {
+        let peers = items(group, "/rules").iter().flat_map(|rule| items(rule, "/sourceRef"));
+        let texts = peers.filter_map(|peer| peer.as_str().or(peer["resource"].as_str()));
+        let admitted: Vec<IpNet> = texts.filter_map(|peer| peer.parse().ok()).collect();
+        // Two blocks overlap only if one contains the other.
+        let narrower = admitted.iter().filter(|old| ranges.iter().any(|new| new.contains(*old)));
+        let wanted = ranges.iter().filter(|new| admitted.iter().any(|old| old.contains(*new)));
+        ranges = narrower.chain(wanted).copied().collect::<BTreeSet<_>>().into_iter().collect();
+    }
+    let name = resource_name(service);
+    let mut spec = balancer.clone();
+    spec["securityGroupRef"] = format!("security-groups/{name}").into();
+    Ok(vec![security_group(&name, &ranges), BalancerPart { kind: Kind::LoadBalancer, name, spec }])
 }
 
 /// Returns the IP family of an address, as Kubernetes and Rempart spell it.
@@ -169,7 +196,7 @@ fn exposure(service: &Value) -> anyhow::Result<Exposure> {
 }
 
 /// Returns the admitted networks without their host bits, which Kubernetes allows and Rempart does not.
-fn source_ranges(service: &Value) -> anyhow::Result<Vec<String>> {
+fn source_ranges(service: &Value) -> anyhow::Result<Vec<IpNet>> {
     let ranges: Vec<&str> = match items(service, "/spec/loadBalancerSourceRanges") {
         [] => comma_separated(annotation(service, SOURCE_RANGES).unwrap_or_default()).collect(),
         ranges => ranges.iter().filter_map(Value::as_str).map(str::trim).collect(),
@@ -177,7 +204,7 @@ fn source_ranges(service: &Value) -> anyhow::Result<Vec<String>> {
     let network = |range: &str| {
         range.parse::<IpNet>().with_context(|| format!("The source range {range:?} is not a CIDR block"))
     };
-    ranges.into_iter().map(|range| Ok(network(range)?.trunc().to_string())).collect()
+    ranges.into_iter().map(|range| Ok(network(range)?.trunc())).collect()
 }
 
 fn frontend(service: &Value, port: &Value, members: &[String]) -> anyhow::Result<Value> {
@@ -254,6 +281,27 @@ mod tests {
         assert_eq!(in_ipv4_subnet("PreferDualStack", &["IPv6", "IPv4"]).as_deref(), Some("IPv4"));
         assert_eq!(in_ipv4_subnet("RequireDualStack", &["IPv4", "IPv6"]), None);
         assert_eq!(in_ipv4_subnet("PreferDualStack", &["IPv6"]), None);
+    }
+
+    #[test]
+    fn a_refused_change_only_narrows_the_source_ranges() {
+        let admitted = |old: Option<&[&str]>, new: &[&str]| {
+            let service = json!({ "metadata": {}, "spec": { "loadBalancerSourceRanges": new } });
+            let group =
+                old.map(|ranges| json!({ "rules": [{ "direction": "ingress", "sourceRef": ranges }] }));
+            let balancer = json!({ "securityGroupRef": old.map(|_| "security-groups/a") });
+            let parts = restrictions(&service, &balancer, group.as_ref()).unwrap();
+            assert!(parts.iter().skip(1).all(|balancer| balancer.spec["securityGroupRef"].is_string()));
+            parts.first().map(|group| items(&group.spec, "/rules/0/sourceRef").to_vec())
+        };
+        assert_eq!(admitted(None, &["10.1.0.0/16"]).unwrap(), ["10.1.0.0/16"]);
+        assert_eq!(
+            admitted(Some(&["10.0.0.0/8"]), &["10.1.0.0/16", "192.0.2.0/24"]).unwrap(),
+            ["10.1.0.0/16"]
+        );
+        assert_eq!(admitted(Some(&["10.1.0.0/16"]), &["0.0.0.0/0"]).unwrap(), ["10.1.0.0/16"]);
+        assert!(admitted(Some(&["10.1.0.0/16"]), &["192.0.2.0/24"]).unwrap().is_empty());
+        assert_eq!(admitted(Some(&["10.1.0.0/16"]), &[]), None);
     }
 
     #[test]

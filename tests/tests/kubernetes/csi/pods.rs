@@ -8,7 +8,7 @@ use super::{Node, create_account, install_step, start_nodes};
 use crate::high_availability::site::CephNetwork;
 use crate::kubernetes::cloud;
 use crate::kubernetes::cluster::{JOIN_TOKEN, Kubernetes, TIMEOUT, cached_archive};
-use crate::kubernetes::tenant::{build_drivers_image, start_cluster};
+use crate::kubernetes::tenant::{build_drivers_image, start_cluster, with_server};
 use crate::migration::scenario::rempart;
 use crate::traffic::fixture::Fixture;
 
@@ -56,8 +56,7 @@ async fn install(fixture: &Fixture, cluster: &Kubernetes, server: &str) {
     let settings = "--set snapshots=true --set storageClasses.xfs.fsType=xfs --set storageClasses.xfs.sku=encrypted \
                     --set controller.replicas=1 --set-string node.nodeSelector.worker=true \
                     --set-json 'controller.nodeSelector={\"kubernetes.io/hostname\": \"node-1\"}'";
-    cluster
-        .run(&format!("{} {settings}", install_step(3).replace("https://cloud.example", server).trim_end()));
+    cluster.run(&format!("{} {settings}", with_server(&install_step(3), server).trim_end()));
     let registered = "kubectl get csinodes worker-1 worker-2 -o jsonpath='{.items[*].spec.drivers[0].allocatable.count}' | grep -x '6 6'";
     cluster.until_succeeds(registered).await;
 }
