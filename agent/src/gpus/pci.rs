@@ -187,15 +187,18 @@ impl PciBus {
     /// Keeps the kernel from resetting a function by a change of its power state, which need not clear the card, and which the kernel
     /// prefers to a bus reset. Returns false if the function has no other method.
     fn disable_weak_reset(&self, function: PciFunction) -> Result<bool, GpuProblem> {
-        let mut methods = self.facts(function).reset_methods;
+        let methods = self.facts(function).reset_methods;
         let Some(position) = methods.iter().position(|method| method == "pm") else { return Ok(true) };
-        methods.remove(position);
-        if methods.is_empty() {
+        // The kernel lists `bus` for the first function of a card that has several, but refuses a new list with it.
+        let kept = if position > 0 { &methods[..position] } else { &methods[1..] };
+        if kept.is_empty() {
             return Ok(false);
         }
-        std::fs::write(self.directory(function).join("reset_method"), methods.join(" "))
-            .map_err(|error| GpuProblem::ResetFailed(function, error.to_string()))?;
-        Ok(true)
+        match std::fs::write(self.directory(function).join("reset_method"), kept.join(" ")) {
+            Ok(()) => Ok(true),
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(false),
+            Err(error) => Err(GpuProblem::ResetFailed(function, error.to_string())),
+        }
     }
 
     /// Resets all functions of a card through its bridge, which Linux offers from 6.13 on. The card must be alone behind that bridge.

@@ -248,7 +248,7 @@ fn device_that_is_not_the_configured_card_is_never_reset() {
 #[test]
 fn power_management_never_counts_as_a_reset() {
     for (methods, left, is_reset) in
-        [("pm bus\n", "bus", true), ("flr pm\n", "flr", true), ("pm\n", "pm\n", false)]
+        [("pm bus\n", "bus", true), ("flr pm bus\n", "flr", true), ("pm\n", "pm\n", false)]
     {
         let host = Host::new();
         host.add("01:00.0", Some(1), VFIO).write("01:00.0", "reset_method", methods);
