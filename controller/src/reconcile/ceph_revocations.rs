@@ -20,11 +20,15 @@ pub(super) async fn run(node: &Node, replica: &Replica, fleet: &Fleet) {
     while states.wait_for(|state| !state.core().ceph_revocations.is_empty()).await.is_ok() {
         let state = replica.state();
         for (host, revocation) in state.ceph_revocations() {
+            let mut has_failed = false;
             for (pool, addresses) in &revocation.pools {
                 let trouble = ask_peers(replica, fleet, host, &revocation, *pool, addresses).await.err();
-                // Retries must not fill the log.
-                if trouble.is_some() && trouble == revocation.trouble {
-                    continue;
+                if let Some(trouble) = &trouble {
+                    // Retries must not fill the log, so only the first failure of a round is recorded, and only if it is new.
+                    let is_first = !std::mem::replace(&mut has_failed, true);
+                    if !is_first || revocation.has_trouble(trouble) {
+                        continue;
+                    }
                 }
                 let step = FailoverStep::CephRevoked { revocation: revocation.id, pool: *pool, trouble };
                 let command = Command::Failover(Box::new(FailoverCommand { host: host.to_owned(), step }));
@@ -61,7 +65,7 @@ async fn ask_peers(
     let state = replica.state();
     let mut first_error = None;
     for (peer, _) in state.hosts().filter(|(name, peer)| peer.has_pool(pool) && fleet.is_connected(name)) {
-        // The host may have enrolled again meanwhile.
+        // A host of that name may have connected to Ceph meanwhile.
         if replica.state().core().ceph_revocations.get(host).is_none_or(|now| now.id != revocation.id) {
             break;
         }

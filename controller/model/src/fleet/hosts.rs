@@ -105,6 +105,9 @@ impl Tx {
                 object.status.enter(Phase::Active, self.now);
             }
         }
+        if !object.is_deleting() {
+            self.cancel_ceph_revocation(&seen.host, &seen.report);
+        }
         self.write(object);
         if self.state.core.version >= ClusterVersion::WITH_GROWING_FENCES {
             self.extend_fence(&seen.host);

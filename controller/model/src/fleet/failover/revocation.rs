@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use rempart_api::fleet::HostReport;
 use uuid::Uuid;
 
 use crate::core::object::{CephRevocation, HostDetail};
@@ -28,6 +29,13 @@ impl State {
     }
 }
 
+impl CephRevocation {
+    /// Returns whether `trouble` is already recorded.
+    pub fn has_trouble(&self, trouble: &str) -> bool {
+        self.trouble == Some(storable(trouble))
+    }
+}
+
 impl Tx {
     /// Records that a host must lose its access to Ceph, because it has been revoked or is being removed.
     pub(crate) fn begin_ceph_revocation(&mut self, host: &str, detail: &HostDetail) {
@@ -42,9 +50,12 @@ impl Tx {
         Arc::make_mut(&mut self.state.core.ceph_revocations).insert(host.to_owned(), revocation);
     }
 
-    /// Abandons the revocation of a host that has enrolled again, since its new user has the same name.
-    pub(crate) fn cancel_ceph_revocation(&mut self, host: &str) {
-        if self.state.core.ceph_revocations.contains_key(host) {
+    /// Abandons the revocation of a name whose present holder uses Ceph, since its user has the same name.
+    ///
+    /// Enrolment alone does not end it: another server may have taken the name, and the former one would keep its key.
+    pub(crate) fn cancel_ceph_revocation(&mut self, host: &str, report: &HostReport) {
+        let uses_ceph = report.pools.iter().any(|pool| pool.ceph.is_some());
+        if uses_ceph && self.state.core.ceph_revocations.contains_key(host) {
             Arc::make_mut(&mut self.state.core.ceph_revocations).remove(host);
         }
     }

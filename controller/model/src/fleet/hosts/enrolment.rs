@@ -69,7 +69,6 @@ impl Tx {
             enrolled_at: self.now,
             revoked_at: None,
         });
-        self.cancel_ceph_revocation(urn.name());
         self.write(object);
         Ok(Answer::Accepted)
     }

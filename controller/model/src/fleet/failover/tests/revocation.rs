@@ -38,6 +38,19 @@ fn revocation_outlives_the_host_until_a_peer_has_completed_it() {
         [("h2".into(), true, Some("it is a monitor".into())), ("h3".into(), false, None)]
     );
     report(&mut world, "h2", 0, None);
-    world.enrol("h3", 'b', None).unwrap();
+    world.come_back("h3");
     assert!(world.state.core.ceph_revocations.is_empty());
+}
+
+#[test]
+fn revocation_continues_if_a_server_without_ceph_takes_the_name() {
+    let mut world = World::for_failover(3);
+    world.upgrade(7);
+    world.deleted(&Urn::global(Kind::Host, "h3"));
+    world.join("h3", "a", host_report());
+    world.enrol("h3", 'b', None).unwrap();
+    let long_error = "no route\n".repeat(1000);
+    report(&mut world, "h3", 0, Some(&long_error));
+    assert_eq!(pending(&world).len(), 1);
+    assert!(world.state.core.ceph_revocations["h3"].has_trouble(&long_error));
 }
