@@ -102,7 +102,7 @@ pub(crate) fn connect_with(
     check_binding(&pools, name, storage_pool_id(map.fsid, pool_id))?;
     let key = match &arguments.user_keyring {
         Some(keyring) => CephxKey::read(keyring)?,
-        None => authorise(&access, host_name, pool)?,
+        None => authorise(&access, host_name, pool, &pools)?,
     };
     let record = PoolRecord { fsid: map.fsid, pool_id, pool: pool.clone(), user: user_of(&key)? };
 
@@ -205,20 +205,34 @@ fn check_binding(pools: &Path, name: &str, id: uuid::Uuid) -> Result<(), CephErr
     Ok(())
 }
 
-/// Creates the host's user if necessary, and adds `pool` to its capabilities. Its key and other capabilities are kept.
-fn authorise(admin: &ClusterAccess, host_name: &str, pool: &str) -> Result<CephxKey, CephError> {
+/// Creates the host's user if necessary, and adds `pool` to its capabilities. Its other capabilities are kept, and so is its key if a
+/// connection in `pools` has it.
+fn authorise(
+    admin: &ClusterAccess,
+    host_name: &str,
+    pool: &str,
+    pools: &Path,
+) -> Result<CephxKey, CephError> {
     let entity = format!("client.rempart-{host_name}");
     let pool_grant = format!("{RBD_PROFILE} pool={pool}");
-    let entries: Vec<AuthEntry> = match admin.query(&["auth", "get", &entity]) {
-        Err(error) if error.is_not_found() => {
-            admin.query(&["auth", "get-or-create", &entity, "mon", RBD_PROFILE, "osd", &pool_grant])?
-        }
+    let create = ["auth", "get-or-create", &entity, "mon", RBD_PROFILE, "osd", &pool_grant];
+    let mut entries: Vec<AuthEntry> = match admin.query(&["auth", "get", &entity]) {
+        Err(error) if error.is_not_found() => Vec::new(),
         entries => entries?,
     };
+    let granted = entries.first().map(|entry| entry.caps.clone());
+    if entries.first().map_or(Ok(false), |entry| lacks_key(pools, &entry.key))? {
+        // An earlier server of this name has that key, and must not share the new one's access.
+        admin.ceph(&["auth", "rm", &entity])?;
+        entries.clear();
+    }
+    if entries.is_empty() {
+        entries = admin.query(&create)?;
+    }
     let Some(AuthEntry { key, caps }) = entries.into_iter().next() else {
         refuse!("Ceph returned no key for {entity}; check it with: ceph auth get {entity}");
     };
-    let mut extended = caps.clone();
+    let mut extended = granted.unwrap_or_else(|| caps.clone());
     let others =
         crate::maintenance::GRANTS.into_iter().chain([crate::revocation::GRANT]).map(|grant| ("mon", grant));
     for (service, grant) in [("mon", RBD_PROFILE), ("mon", crate::blocklist::GRANT), ("osd", &pool_grant)]
@@ -238,6 +252,14 @@ fn authorise(admin: &ClusterAccess, host_name: &str, pool: &str) -> Result<Cephx
         admin.ceph(&arguments)?;
     }
     Ok(CephxKey { entity, secret: key })
+}
+
+/// Returns whether none of the connections in `pools` has the key `secret`.
+fn lacks_key(pools: &Path, secret: &str) -> Result<bool, CephError> {
+    let has_it = |directory: &PathBuf| {
+        CephxKey::read(&directory.join(KEYRING_FILE)).is_ok_and(|key| key.secret == secret)
+    };
+    Ok(!files::list(pools)?.iter().any(has_it))
 }
 
 fn write_credentials(directory: &Path, record: &PoolRecord, key: &CephxKey) -> Result<(), CephError> {

@@ -74,6 +74,7 @@ fn hosts_connect_to_pools_and_use_them() {
     rbd_errors_are_classified(&pool);
     qemu_reaches_the_pool(&pool);
     revoked_host_loses_its_access(&cluster, &pool);
+    successor_of_a_name_gets_another_key(&cluster);
     let second = second_pool_extends_the_user(&cluster, &pool);
     prepared_user_must_be_able_to_write(&cluster, &pool);
     replaced_pool_is_detected(&cluster, &second);
@@ -125,6 +126,18 @@ fn revoked_host_loses_its_access(cluster: &TestCluster, pool: &CephPool) {
     let mut remove_admin = Command::new("ceph");
     remove_admin.arg("-c").arg(pool.config_file()).args(["--id", &pool.user, "auth", "rm", "client.admin"]);
     assert!(!remove_admin.output().expect("it starts").status.success());
+}
+
+fn successor_of_a_name_gets_another_key(cluster: &TestCluster) {
+    let former = cluster.connect("reused", "fast", "rbd", None).expect("connected");
+    let key = former.key().expect("a key");
+    let again = cluster.connect("reused", "fast", "rbd", None).expect("connected again");
+    assert_eq!(again.key().expect("a key"), key);
+    let arguments = cluster.ceph.connection("fast", "rbd");
+    let successor = connect(&arguments, &cluster.path("successor"), "reused").expect("connected");
+    assert_ne!(successor.key().expect("a key"), key);
+    successor.rbd(&["ls"], TIMEOUT).expect("the new key works");
+    former.rbd(&["ls"], TIMEOUT).expect_err("the former key no longer does");
 }
 
 fn status_reports_capacity_and_refreshes_monitors(cluster: &TestCluster, pool: &CephPool) {
