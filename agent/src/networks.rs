@@ -14,6 +14,7 @@
 
 mod check;
 mod health;
+mod host_rules;
 mod migration;
 mod policy;
 mod public_addresses;
@@ -198,6 +199,7 @@ impl Networks {
         tokio::spawn(self.clone().claim_public_addresses(stop.clone()));
         tokio::spawn(self.clone().follow_policy(stop.clone()));
         tokio::spawn(self.clone().follow_health(stop.clone()));
+        tokio::spawn(self.clone().guard_host_rules(stop.clone()));
 
         let mut admission = self.ledger.admission().subscribe();
         while !stop.is_set() {

@@ -33,6 +33,7 @@ use crate::kernel::links::{self, Link, LinkSettings, Tunnel, with_links};
 use crate::kernel::namespace::{Namespace, in_namespace, sysctl};
 use crate::kernel::netlink::Netlink;
 use crate::kernel::nft::InstalledRulesets;
+use crate::kernel::rule_changes::{self, RuleChanges};
 use crate::kernel::tables::ForwardingTables;
 use crate::kernel::{connections, marked_routes, rates};
 use crate::network::health::HealthResults;
@@ -130,6 +131,16 @@ impl DataPlane {
     /// When the kernel rejects the rules.
     pub fn restore_host_rules(&self) -> Result<(), Error> {
         self.tunnels.restore()
+    }
+
+    /// Subscribes to the changes of the rules in the host's own namespace. Must be called on a runtime.
+    ///
+    /// # Errors
+    /// When the kernel refuses the subscription.
+    pub fn host_rule_changes(&self) -> Result<RuleChanges, Error> {
+        let action = || "watch the host's nftables rules".to_owned();
+        let socket = in_namespace(&self.host.namespace, || rule_changes::subscribe().with_action(action))?;
+        RuleChanges::new(socket).with_action(action)
     }
 
     /// Reconciles the kernel with `network`. Taps that are not attached yet are skipped.

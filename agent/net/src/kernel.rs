@@ -11,5 +11,6 @@ pub(crate) mod nft;
 pub(crate) mod notes;
 pub(crate) mod packet;
 pub(crate) mod rates;
+pub(crate) mod rule_changes;
 pub(crate) mod ruleset;
 pub(crate) mod tables;

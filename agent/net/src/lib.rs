@@ -36,6 +36,7 @@ pub use host::policy::{HostPolicy, ProviderNetwork};
 pub use host::{HostConfig, ProviderConfig, UplinkConfig};
 pub use kernel::connections::entries::TrackedConnection;
 pub use kernel::links::Traffic;
+pub use kernel::rule_changes::RuleChanges;
 pub use network::health::{CheckKey, Health, HealthResults};
 pub use network::mac::Mac;
 pub use network::{

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde_json::Value;
 
-use crate::error::Error;
+use crate::error::{Error, ErrorContext as _};
 use crate::kernel::namespace::in_namespace;
 use crate::kernel::nft::{self, InstalledRulesets};
 use crate::kernel::ruleset::{MAIN_TABLE, Ruleset};
@@ -65,8 +65,8 @@ impl TunnelFilter {
         in_namespace(&self.host, || match self.rulesets.read(RULESET_NAME) {
             Some(rules) if nft::elements(MAIN_TABLE, PEERS[0].0).is_err() => {
                 tracing::warn!("the rules that protect tunnels were removed from this host; restoring them");
-                self.rulesets.forget(RULESET_NAME)?;
-                self.rulesets.apply(RULESET_NAME, &rules, || Ok(()))
+                // The note stays, so that a failed attempt is repeated.
+                nft::nft(&rules.full_script()).with_action(|| "restore the rules of the tunnels".to_owned())
             }
             _ => Ok(()),
         })

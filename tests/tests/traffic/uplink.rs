@@ -110,7 +110,11 @@ async fn a_guest_uses_the_uplink_of_its_current_host() {
 
     // The host restores the access from its stored policy.
     fixture.cluster.kill(1);
-    on_host(&fixture.hosts[guest.host].agent, "nft flush ruleset");
+    // The filter of the tunnels returns each time, long before the agent's next periodic check.
+    let restored = "timeout 5 sh -c 'until nft list ruleset | grep -q \"chain tunnels\"; do :; done'";
+    for _ in 0..3 {
+        on_host(&fixture.hosts[guest.host].agent, &format!("nft flush ruleset; {restored}"));
+    }
     fixture.hosts[guest.host].restart_agent();
     assert_online(&guest).await;
 }
