@@ -150,6 +150,8 @@ struct Instance {
     gigabytes: u64,
     subnet: String,
     groups: Vec<String>,
+    /// Whether its subnet has a filter of its own, without which its groups would allow more than the original.
+    has_subnet_filter: bool,
     volumes: Vec<String>,
     public: bool,
     missing: Option<MissingFeature>,

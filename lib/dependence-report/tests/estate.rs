@@ -83,6 +83,44 @@ fn translated(resources: &[Value]) -> String {
 }
 
 #[test]
+fn groups_behind_a_filter_of_the_subnet_are_not_attached() {
+    let is_attached = |resources: &[Value]| translated(resources).contains("\n  security_group_refs");
+    let all = json!({ "action": "allow", "protocol": "-1", "cidr_block": "0.0.0.0/0" });
+    let office = json!({ "action": "allow", "protocol": "-1", "cidr_block": "192.0.2.0/24" });
+    let deny = json!({ "action": "deny", "protocol": "tcp", "cidr_block": "0.0.0.0/0" });
+    for (ingress, expected) in [(json!([all]), true), (json!([office]), false), (json!([deny, all]), false)] {
+        let mut resources = state()["resources"].as_array().unwrap().clone();
+        let acl = json!({ "id": "acl-1", "subnet_ids": ["subnet-1"], "ingress": ingress, "egress": [all] });
+        resources.push(resource("aws_network_acl", "front", &acl));
+        assert_eq!(is_attached(&resources), expected, "{ingress}");
+    }
+
+    let mut azure = vec![
+        resource("azurerm_network_security_group", "outer", &json!({ "id": "outer" })),
+        resource("azurerm_network_security_group", "inner", &json!({ "id": "inner" })),
+        resource(
+            "azurerm_network_interface",
+            "a",
+            &json!({ "id": "a", "ip_configuration": [{ "subnet_id": "s" }] }),
+        ),
+        resource(
+            "azurerm_linux_virtual_machine",
+            "web",
+            &json!({ "id": "web", "network_interface_ids": ["a"] }),
+        ),
+        resource(
+            "azurerm_subnet_network_security_group_association",
+            "s",
+            &json!({ "subnet_id": "S", "network_security_group_id": "outer" }),
+        ),
+    ];
+    assert!(is_attached(&azure), "the subnet's group is the only filter");
+    let inner = json!({ "network_interface_id": "a", "network_security_group_id": "inner" });
+    azure.push(resource("azurerm_network_interface_security_group_association", "a", &inner));
+    assert!(!is_attached(&azure));
+}
+
+#[test]
 fn translated_rules_are_never_more_permissive() {
     let azure = |priority: u32, access: &str, source: &str, ports: &[&str]| {
         json!({

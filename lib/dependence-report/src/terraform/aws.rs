@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use serde_json::Value;
 
 use super::state::{Resource, number, text, texts};
-use super::{Estate, Instance, Network, Rule, SecurityGroup, Subnet, Volume, index};
+use super::{ANY_IPV4, Estate, Instance, Network, Rule, SecurityGroup, Subnet, Volume, index};
 
 pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
     let ids: HashSet<&str> = resources.iter().filter_map(|resource| resource.get("id").as_str()).collect();
@@ -39,6 +39,45 @@ pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
         }
     }
     attach(resources, estate);
+    let filtered = filtered_subnets(resources);
+    for instance in &mut estate.instances {
+        instance.has_subnet_filter = filtered.contains(&instance.subnet);
+    }
+}
+
+/// Returns the subnets whose network ACL does not allow everything.
+fn filtered_subnets(resources: &[Resource]) -> HashSet<String> {
+    let index_by = |kind: &str, path: &str| {
+        index(resources.iter().filter(|one| one.kind == kind).map(|one| (one.text(path), one)))
+    };
+    let standalone = index_by("aws_network_acl_rule", "network_acl_id");
+    let associations = index_by("aws_network_acl_association", "network_acl_id");
+    let mut subnets = HashSet::new();
+    for acl in
+        resources.iter().filter(|one| ["aws_network_acl", "aws_default_network_acl"].contains(&&*one.kind))
+    {
+        let id = acl.text("id");
+        let is_open = |direction: &str| {
+            let apart = standalone.get(&id).into_iter().flatten().map(|rule| rule.all());
+            let apart = apart.filter(|rule| (rule["egress"] == true) == (direction == "egress"));
+            allows_everything(&Vec::from_iter(
+                acl.get(direction).as_array().into_iter().flatten().chain(apart),
+            ))
+        };
+        if !is_open("ingress") || !is_open("egress") {
+            subnets.extend(texts(acl.get("subnet_ids")));
+            subnets.extend(associations.get(&id).into_iter().flatten().map(|one| one.text("subnet_id")));
+        }
+    }
+    subnets
+}
+
+/// Returns whether the rules for one direction of a network ACL allow all of IPv4, which is what translated networks carry.
+fn allows_everything(rules: &[&Value]) -> bool {
+    let denies = |rule: &&Value| rule["action"] == "deny" || rule["rule_action"] == "deny";
+    let is_for_all =
+        |rule: &&Value| ["-1", "all"].contains(&&*text(&rule["protocol"])) && rule["cidr_block"] == ANY_IPV4;
+    !rules.iter().any(denies) && rules.iter().any(is_for_all)
 }
 
 /// Applies the resources that belong to an instance or a security group.
@@ -103,6 +142,7 @@ fn to_instance(resource: &Resource, id: String, name: String) -> Instance {
         gigabytes: number(resource.get("root_block_device/0/volume_size")).unwrap_or(8),
         subnet: resource.text("subnet_id"),
         groups: texts(resource.get("vpc_security_group_ids")),
+        has_subnet_filter: false,
         volumes: disks.map(|disk| text(&disk["volume_id"])).filter(|id| !id.is_empty()).collect(),
         public: !resource.text("public_ip").is_empty(),
     }

@@ -17,6 +17,7 @@ pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
     let interfaces = index_by("azurerm_network_interface", "id");
     let associations =
         index_by("azurerm_network_interface_security_group_association", "network_interface_id");
+    let subnet_groups = index_by("azurerm_subnet_network_security_group_association", "subnet_id");
     let attachments = index_by("azurerm_virtual_machine_data_disk_attachment", "virtual_machine_id");
     let standalone = index(
         of_kind("azurerm_network_security_rule")
@@ -49,11 +50,14 @@ pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
                 let card = id(resource, "network_interface_ids/0");
                 let interface = interfaces.get(&card).map(|found| found[0]);
                 let at = |path: &str| interface.map(|interface| id(interface, path)).unwrap_or_default();
-                let groups = associations
-                    .get(&card)
-                    .into_iter()
-                    .flatten()
-                    .map(|other| id(other, "network_security_group_id"));
+                let subnet = at("ip_configuration/0/subnet_id");
+                let groups_in = |found: Option<&Vec<&Resource>>| -> Vec<String> {
+                    found.into_iter().flatten().map(|other| id(other, "network_security_group_id")).collect()
+                };
+                let of_card = groups_in(associations.get(&card));
+                let of_subnet = groups_in(subnet_groups.get(&subnet));
+                // A packet must pass the groups of both, whereas one of a NIC's groups is enough in Rempart.
+                let has_subnet_filter = !of_card.is_empty() && !of_subnet.is_empty() && of_card != of_subnet;
                 let volumes =
                     attachments.get(&own).into_iter().flatten().map(|other| id(other, "managed_disk_id"));
                 let image = ["publisher", "offer", "sku"]
@@ -69,8 +73,9 @@ pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
                     processors: None,
                     image,
                     gigabytes: number(resource.get("os_disk/0/disk_size_gb")).unwrap_or(30),
-                    subnet: at("ip_configuration/0/subnet_id"),
-                    groups: groups.collect(),
+                    subnet,
+                    groups: if of_card.is_empty() { of_subnet } else { of_card },
+                    has_subnet_filter,
                     volumes: volumes.collect(),
                     public: !at("ip_configuration/0/public_ip_address_id").is_empty(),
                     id: own,

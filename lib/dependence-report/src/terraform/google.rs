@@ -54,6 +54,7 @@ pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
                         .into_iter()
                         .map(|at| short(&allowing[at].text("self_link")))
                         .collect(),
+                    has_subnet_filter: false,
                     volumes: disks.map(|disk| short(&text(&disk["source"]))).collect(),
                     public: access.is_some_and(|access| !access.is_empty()),
                 });

@@ -293,8 +293,14 @@ impl Configuration {
         let subnet = self.id(&instance.subnet).or_else(|| self.id("")).unwrap_or_default();
         let groups: Vec<String> = instance.groups.iter().filter_map(|group| self.id(group)).collect();
         let mut card = vec![("subnet_ref", subnet)];
-        if !groups.is_empty() {
-            card.push(("security_group_refs", format!("[{}]", groups.join(", "))));
+        let references = format!("[{}]", groups.join(", "));
+        if !groups.is_empty() && instance.has_subnet_filter {
+            let _ = write!(
+                self.text,
+                "\n# Left out, because a filter on the subnet allowed less than these groups: security_group_refs = {references}"
+            );
+        } else if !groups.is_empty() {
+            card.push(("security_group_refs", references));
         }
         if instance.public {
             self.resource("public_ip", &label, &[("version", quoted("IPv4"))]);
