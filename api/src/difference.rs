@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::ResourceView;
-use crate::fields::is_secret;
+use crate::fields::{Secrecy, secrecy};
 
 /// Maximum length of a value that is shown in full.
 const MAX_SHOWN_LEN: usize = 40;
@@ -25,8 +25,10 @@ pub fn changes(there: &ResourceView, body: &Value) -> Vec<String> {
 
 /// Describes the fields of a new resource's spec, hiding the values of secrets.
 pub fn contents(spec: &Value) -> Vec<String> {
-    let field = |(name, value): (&String, &Value)| {
-        if is_secret(name) { format!("{name} is set") } else { format!("{name}: {value}") }
+    let field = |(name, value): (&String, &Value)| match secrecy(name) {
+        // The author of the request knows its URLs, and whoever approves it must see where they lead.
+        None | Some(Secrecy::CapabilityUrl) => format!("{name}: {value}"),
+        Some(_) => format!("{name} is set"),
     };
     spec.as_object().into_iter().flatten().map(field).collect()
 }
@@ -47,7 +49,7 @@ fn compare(at: &str, now: &Value, wanted: &Value, changes: &mut Vec<String>) {
         }
         return;
     }
-    if at.rsplit('.').next().is_some_and(is_secret) {
+    if at.rsplit('.').next().and_then(secrecy).is_some() {
         changes.push(format!("{at} differs"));
         return;
     }

@@ -44,9 +44,9 @@ pub fn secrets(kind: Kind) -> impl Iterator<Item = (&'static str, Secrecy)> {
     fields.filter_map(|(name, field)| Some((name.as_str(), Secrecy::deserialize(&field[SECRET]).ok()?)))
 }
 
-/// Returns whether a field of this name is secret in any kind. Workflows name their options after the fields.
-pub fn is_secret(name: &str) -> bool {
-    Kind::stored().flat_map(secrets).any(|(secret, _)| secret == name)
+/// Returns the secrecy of the spec fields of this name, in any kind. Workflows name their options after the fields.
+pub fn secrecy(name: &str) -> Option<Secrecy> {
+    Kind::stored().flat_map(secrets).find_map(|(secret, secrecy)| (secret == name).then_some(secrecy))
 }
 
 impl crate::ResourceView {

@@ -25,7 +25,7 @@ pub fn no_volume() -> Reference {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ImageSource {
-    /// URL of a disk file, which may be compressed with gzip, xz or zstd. Everyone who can read the image can read the URL.
+    /// URL of a disk file, which may be compressed with gzip, xz or zstd. Everyone can read that of a shared image.
     #[schemars(length(min = 1, max = 2048))]
     pub url: String,
     /// SHA-256 or SHA-512 of the file in hexadecimal digits, or the URL of a checksum file that lists it.

@@ -21,6 +21,7 @@ pub struct NotificationChannelSpec {
     pub email: Option<String>,
     /// The URL of the webhook. It must use HTTPS and have a public address, unless the operator allows its network.
     #[schemars(length(min = 1, max = 2000))]
+    #[secret(CapabilityUrl)]
     pub url: Option<String>,
     /// The key that signs the webhook's requests: `whsec_`, then 24 to 64 random bytes in base64. Required with `url`.
     #[schemars(with = "Option<String>")]

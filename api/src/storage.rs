@@ -164,6 +164,7 @@ pub struct ImageSpec {
     pub initializer: Option<Initializer>,
     /// The file to download, instead of a source volume. An update that omits it keeps it. Not part of SECA.
     #[schemars(extend("x-since" = 5))]
+    #[secret(CapabilityUrl)]
     pub source: Option<ImageSource>,
 }
 

@@ -106,7 +106,7 @@ impl Lifecycle<'_> {
             _ => from_api(&resource.spec, &view.spec),
         };
         // A secret that the server does not return keeps its known value.
-        for secret in secrets(resource).filter(|secret| is_hidden(resource.kind, secret, view)) {
+        for secret in resource.spec.iter().filter(|secret| is_hidden(resource.kind, secret, view)) {
             found.remove(&secret.name);
         }
         let status = view.status.clone().unwrap_or_default();

@@ -7,7 +7,7 @@
 //! ```
 
 use rempart_api::Kind;
-use rempart_api::fields::{EXCLUSIVE, IMMUTABLE, ONLY_GROWS, REFERENCE, SECRET};
+use rempart_api::fields::{EXCLUSIVE, IMMUTABLE, ONLY_GROWS, REFERENCE, SECRET, Secrecy};
 use serde::Deserialize as _;
 use serde_json::{Map, Value as Json, json};
 
@@ -227,7 +227,9 @@ fn attributes(schema: &Json, root: &Json) -> Vec<Attribute> {
             own.or_else(|| resolve_schema(schema, root)["description"].as_str()).unwrap_or_default();
         let description = description.replace("[`", "`").replace("`]", "`");
         let kind = kind_of(schema, root)?;
-        let sensitive = schema.get(SECRET).is_some();
+        // A URL is as sensitive as the value that the configuration gives it.
+        let sensitive =
+            Secrecy::deserialize(&schema[SECRET]).is_ok_and(|secrecy| secrecy != Secrecy::CapabilityUrl);
         let mutability = if schema[IMMUTABLE] == true {
             Mutability::Immutable
         } else if schema[ONLY_GROWS] == true {

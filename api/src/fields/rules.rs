@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `#[immutable]` | an update cannot change the field, so Terraform replaces the resource |
 //! | `#[reference(Nic, Strong, exclusive, fixed)]` | the [`Kind`] that the field names, its [`LinkStrength`], and any methods of [`Link`] |
-//! | `#[secret(WriteOnly)]` | the field is stored sealed, shown according to its [`Secrecy`], and kept out of plans and from assistants |
+//! | `#[secret(WriteOnly)]` | the field is stored and shown according to its [`Secrecy`], and kept out of plans and from assistants |
 //!
 //! Refusals list their fields in the order of the declarations, and are stored, so released fields keep their order.
 
@@ -27,7 +27,7 @@ pub trait FieldRules {
     /// Returns the `#[secret]` fields that are set.
     fn secrets(&self) -> Vec<(&'static str, Secrecy)>;
 
-    /// Returns the texts of those fields.
+    /// Returns the texts of those that are stored sealed.
     fn secrets_mut(&mut self) -> Vec<(&'static str, &mut Box<str>)>;
 
     /// Clears the secret field of this name.
@@ -42,6 +42,8 @@ pub enum Secrecy {
     WriteOnly,
     /// Those who may change the resource.
     WritersOnly,
+    /// The same, for a URL that may itself grant access, such as a pre-signed one. It is not sealed, because `apply` validates it.
+    CapabilityUrl,
 }
 
 /// A reference in a spec, with its constraints.

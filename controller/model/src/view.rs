@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use rempart_api::audit::activity;
 use rempart_api::fields::{Secrecy, WITHHELD_FIELDS};
 use rempart_api::safeguards::KEPT_EXTENSIONS;
-use rempart_api::{Metadata, MetadataVariant, Phase, Provider, ResourceView, Status, StringMap, Urn};
+use rempart_api::{Kind, Metadata, MetadataVariant, Phase, Provider, ResourceView, Status, StringMap, Urn};
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
@@ -13,8 +13,8 @@ use crate::composite;
 use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::spec::{Spec, StatusFields};
-use crate::core::state::State;
 use crate::core::state::permissions::VerbSet;
+use crate::core::state::{SHARED_TENANT, State};
 use crate::explain::explain_with_phase;
 use crate::fleet::orphans::lost_since;
 use crate::fleet::placement::VerdictCache;
@@ -194,7 +194,14 @@ fn remove_secrets(
 ) -> Vec<&'static str> {
     let mut withheld = Vec::new();
     for (name, secrecy) in object.spec.rules().secrets() {
-        if secrecy == Secrecy::WritersOnly {
+        // The source of a shared image is its provenance, and cannot have a query.
+        if secrecy == Secrecy::CapabilityUrl
+            && object.urn.kind() == Kind::Image
+            && object.urn.tenant() == SHARED_TENANT
+        {
+            continue;
+        }
+        if secrecy != Secrecy::WriteOnly {
             if show.reader.is_none_or(|reader| state.is_allowed(reader, &object.urn, VerbSet::PUT)) {
                 continue;
             }

@@ -327,7 +327,7 @@ fn status(kind: Kind, schemas: &mut SchemaGenerator) -> Option<Value> {
             "description": "The extensions that are in force although the last PUT omitted them, such as deletion protection",
         });
     }
-    if fields::secrets(kind).any(|(_, secrecy)| secrecy == fields::Secrecy::WritersOnly) {
+    if fields::secrets(kind).any(|(_, secrecy)| secrecy != fields::Secrecy::WriteOnly) {
         status["properties"][fields::WITHHELD_FIELDS] = json!({
             "type": "array",
             "items": { "type": "string" },

@@ -9,7 +9,7 @@
 //! replica. The cache compares the first two, so an entry is never stale and needs no invalidation.
 //!
 //! The cache is set-associative: the object's uid chooses a set, and the oldest entry of a full set is evicted. That bounds its
-//! memory, however much is listed. Never cached: views with a secret in clear, long ones, SKUs (the default is not among
+//! memory, however much is listed. Never cached: objects with a secret, long views, SKUs (the default is not among
 //! the circumstances), and shared objects shown under a tenant's own name.
 
 use std::borrow::Cow;
@@ -134,7 +134,8 @@ impl ViewCache {
         let requested_urn = object.urn.with_tenant(tenant);
         let opened = decrypted(sealer, object)?;
         let json = Json::of(&view_in(state, &opened, &requested_urn, show, context.clone()))?;
-        if let (Some(set), Cow::Borrowed(_)) = (set, opened)
+        if let Some(set) = set
+            && !object.spec.has_secrets()
             && json.0.len() <= MAX_VIEW_BYTES
         {
             set().insert(Entry { object: object.clone(), context, text: json.0.clone() });

@@ -37,10 +37,11 @@ pub(crate) fn expand(mut spec: ItemStruct) -> syn::Result<proc_macro::TokenStrea
         }
         if let Some(attribute) = take(field, "secret") {
             let audience: Ident = attribute.parse_args()?;
+            let is_sealed = audience != "CapabilityUrl";
             let (audience, key) = (quote!(crate::fields::Secrecy::#audience), json_name(field));
             // Any other type is a wrapper that keeps the text out of logs.
             let text = if type_name.contains("Box") { quote!(value) } else { quote!(&mut value.0) };
-            secrets.push(quote!(self.#name.as_mut().map(|value| (#key, #text))));
+            secrets.extend(is_sealed.then(|| quote!(self.#name.as_mut().map(|value| (#key, #text)))));
             declared.push(quote!(self.#name.is_some().then_some((#key, #audience))));
             removals.push(quote!(if name == #key { self.#name = None; }));
             extensions.push(quote!("x-secret" = #audience));

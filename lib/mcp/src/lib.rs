@@ -25,6 +25,7 @@ use serde_json::{Map, Value};
 
 pub use tools::{
     LOG_BYTES, ListArgs, LogsArgs, MAX_LISTED, ResourceArgs, TraceArgs, as_data, for_language_model,
+    spec_for_language_model,
 };
 
 /// The server instructions that an assistant receives at initialisation.

@@ -1,6 +1,7 @@
 //! The tools offered to an assistant, and their arguments. They are few and briefly described, because each takes up space in its
 //! context window.
 
+use rempart_api::fields::{Secrecy, secrecy};
 use rempart_api::network::Protocol;
 use rempart_api::trace::Connection;
 use serde::{Deserialize, Serialize};
@@ -182,13 +183,13 @@ pub fn for_language_model(mut response: Value) -> Value {
     let Value::Object(members) = &mut response else { return response };
     members.retain(|name, _| {
         !["blockedId", "messageId", "waitsForId", "nextId", "secretKey"].contains(&name.as_str())
-            && !rempart_api::fields::is_secret(name)
+            // The names of URLs also occur outside specs, where they are not secret.
+            && matches!(secrecy(name), None | Some(Secrecy::CapabilityUrl))
     });
     for (name, value) in members {
         match (name.as_str(), value) {
-            ("spec" | "status" | "step" | "drain" | "failover", value) => {
-                *value = for_language_model(value.take())
-            }
+            ("spec", value) => *value = spec_for_language_model(value.take()),
+            ("status" | "step" | "drain" | "failover", value) => *value = for_language_model(value.take()),
             ("steps" | "remaining" | "routes" | "rules" | "conditions", Value::Array(steps)) => {
                 steps.iter_mut().for_each(|step| *step = for_language_model(step.take()))
             }
@@ -196,6 +197,14 @@ pub fn for_language_model(mut response: Value) -> Value {
         }
     }
     response
+}
+
+/// Like [`for_language_model`], for the spec of a resource.
+pub fn spec_for_language_model(mut spec: Value) -> Value {
+    if let Value::Object(fields) = &mut spec {
+        fields.retain(|name, _| secrecy(name).is_none());
+    }
+    for_language_model(spec)
 }
 
 #[test]

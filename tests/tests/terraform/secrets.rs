@@ -47,3 +47,36 @@ async fn secrets_are_withheld_from_readers_and_kept() {
     assert_eq!(view.spec["secretAccessKey"], Value::Null);
     operator.put(&target, &view.to_body()).await.expect("an update keeps the secret key");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn urls_that_grant_access_are_withheld_from_readers() {
+    let fixture = fixture().await;
+    let alice = &fixture.alice;
+    let url = "https://127.0.0.1:1/canary?signature=canary";
+    let config =
+        object(json!({ "name": "chat", "url": url, "signing_secret": format!("whsec_{}", "A".repeat(32)) }));
+    let state = fixture.provider().await.create("rempart_notification_channel", &config).await;
+    let image = Urn::in_tenant(Kind::Image, "acme", "app");
+    let spec = json!({ "cpuArchitecture": "amd64", "source": { "url": url, "checksum": "a".repeat(64) } });
+    alice.put(&image, &json!({ "spec": spec })).await.expect("created");
+    let permission =
+        |provider: &str| json!({ "provider": provider, "resources": ["*"], "verb": ["get", "list"] });
+    let providers =
+        [Kind::Image, Kind::NotificationChannel].map(|kind| format!("{}/v1", kind.info().provider.name()));
+    let role = json!({ "spec": { "permissions": providers.map(|provider| permission(&provider)) } });
+    alice.put(&Urn::in_tenant(Kind::Role, "acme", "reader"), &role).await.expect("created");
+    let reader =
+        json!({ "spec": { "roles": ["reader"], "subs": ["vic"], "scopes": [{ "tenants": ["acme"] }] } });
+    alice.put(&Urn::in_tenant(Kind::RoleAssignment, "acme", "vic"), &reader).await.expect("created");
+
+    let vic = fixture.cluster.client(1, "vic").expect("a client");
+    for (urn, field) in
+        [(image, "source"), (Urn::in_tenant(Kind::NotificationChannel, "acme", "chat"), "url")]
+    {
+        assert!(alice.get(&urn).await.expect("it exists").spec[field].to_string().contains(url));
+        let view = vic.get(&urn).await.expect("it exists");
+        assert!(view.withholds(field) && !json!(view).to_string().contains("canary"), "{view:?}");
+    }
+    let refreshed = fixture.provider_as("vic").await.read("rempart_notification_channel", &state).await;
+    assert_eq!(refreshed.expect("it exists")["url"], state["url"]);
+}

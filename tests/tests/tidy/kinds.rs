@@ -12,6 +12,8 @@ const FOUNDATION: &[&str] = &["Region", "Tenant", "Workspace", "Host", "Instance
 
 /// Top-level modules, with the kinds that they name although they neither define nor link to them.
 const FOREIGN_KINDS: Exceptions = &[
+    // Every tenant may read the source of a shared image.
+    ("view", "Image"),
     // Indexes, permissions, capacity, deadlines and the versions of later fields.
     (
         "core",

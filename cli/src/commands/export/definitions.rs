@@ -63,6 +63,13 @@ pub(super) async fn of_tenant(
             found.extend(own.map(|view| (collection.with_name(&view.metadata.name), view)));
         }
     }
+    for (urn, view) in &found {
+        for (field, _) in rempart_api::fields::secrets(urn.kind()).filter(|(field, _)| view.withholds(field))
+        {
+            let why = "reading it requires the permission to change the resource";
+            manifest.record_missing(format!("{field} of {}", full_name(urn)), why);
+        }
+    }
     Ok(found)
 }
 

@@ -38,7 +38,7 @@ pub(super) async fn list(session: &Session<'_>, many: &ListArgs) -> Result<Strin
 
 pub(super) async fn get(session: &Session<'_>, one: &ResourceArgs) -> Result<String> {
     let mut view = session.get(&session.urn(kind(&one.kind)?, &one.name)?).await?;
-    view.spec = rempart_mcp::for_language_model(view.spec);
+    view.spec = rempart_mcp::spec_for_language_model(view.spec);
     view.status = view.status.map(rempart_mcp::for_language_model);
     output::yaml_text(&view)
 }

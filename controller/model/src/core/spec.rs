@@ -93,6 +93,11 @@ macro_rules! specs {
                 match self { $(Spec::$kind(spec) => Arc::make_mut(spec).secrets_mut()),+ }
             }
 
+            /// Returns whether a secret field is set, so that readers may get different views.
+            pub fn has_secrets(&self) -> bool {
+                !self.rules().secrets().is_empty()
+            }
+
             /// Clears the secret field of this name.
             pub(crate) fn remove_secret(&mut self, name: &str) {
                 match self { $(Spec::$kind(spec) => Arc::make_mut(spec).remove_secret(name)),+ }

@@ -94,7 +94,11 @@ fn user_data_of_a_workflow_can_be_replaced() {
 
 #[test]
 fn assistant_neither_gets_nor_drops_a_secret() {
-    for (kind, secret) in [(Kind::Instance, "userData"), (Kind::NotificationChannel, "signingSecret")] {
+    for (kind, secret) in [
+        (Kind::Instance, "userData"),
+        (Kind::NotificationChannel, "signingSecret"),
+        (Kind::NotificationChannel, "url"),
+    ] {
         let stored = json!({ "metadata": rempart_api::Metadata::default(), "spec": { secret: "canary" } });
         assert_eq!(crate::for_language_model(stored.clone())["spec"], json!({}));
         let view: ResourceView = serde_json::from_value(stored).unwrap();
