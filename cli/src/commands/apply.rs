@@ -172,7 +172,7 @@ pub(crate) async fn run(session: &Session<'_>, apply: &Apply, documents: &[Docum
     }
     for (document, one) in documents.iter().zip(&mut wanted) {
         check_unknown(session, apply, document, &one.urn).await?;
-        write::prepare(session, one).await?;
+        write::prepare(session, one, &document.content).await?;
     }
     if apply.dry_run {
         let problems = if apply.atomic {

@@ -1,7 +1,7 @@
 //! Secrets do not reach viewers, and survive the clients that cannot see them.
 
 use rempart_api::{Kind, Urn};
-use rempart_tests::{instance, volume};
+use rempart_tests::{instance, stdout_of, tenant_command, volume};
 use serde_json::{Value, json};
 
 use crate::terraform::client::{fixture, object};
@@ -37,6 +37,12 @@ async fn secrets_are_withheld_from_readers_and_kept() {
     }
     let refreshed = fixture.provider_as("vic").await.read("rempart_instance", &state).await;
     assert_eq!(refreshed, Some(state), "a plan with read-only credentials shows no difference");
+
+    let home = tempfile::tempdir().expect("a home");
+    let copy = json!(vic.get(&db).await.expect("it exists")).to_string();
+    std::fs::write(home.path().join("db.json"), copy).expect("written");
+    stdout_of(&mut tenant_command(&fixture.cluster, home.path(), "apply -f db.json"));
+    assert_eq!(alice.get(&db).await.expect("it exists").spec["userData"], "#canary");
 
     let (operator, target) = (&fixture.operator, Urn::global(Kind::BackupTarget, "main"));
     let mut spec =

@@ -1,15 +1,16 @@
 //! Writes one resource from a file as desired state.
 
 use rempart_api::failover::FAILOVER;
+use rempart_api::fields::WITHHELD_FIELDS;
 use rempart_api::hardware::PROFILE;
 use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::workflow::{NETWORK_OWNER_ANNOTATION, OWNER_ANNOTATION};
 use rempart_api::{Kind, ResourceView, Urn, settings};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::DesiredResource;
 use crate::commands::backup_schedule;
-use crate::plumbing::failure::Result;
+use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output;
 use crate::plumbing::preflight::NOTHING_CHANGED;
 use crate::plumbing::screen::sanitise;
@@ -33,14 +34,35 @@ pub(super) async fn write(
 const SAFEGUARDS: [&str; 5] =
     [OWNER_ANNOTATION, NETWORK_OWNER_ANNOTATION, DELETION_PROTECTION, FAILOVER, PROFILE];
 
-/// Reads the resource that `wanted` replaces, and makes its body keep the settings that the file omits.
-pub(super) async fn prepare(session: &Session<'_>, wanted: &mut DesiredResource) -> Result<()> {
+/// Reads the resource that `wanted` replaces, and makes its body keep the settings that its `document` omits.
+pub(super) async fn prepare(
+    session: &Session<'_>,
+    wanted: &mut DesiredResource,
+    document: &Value,
+) -> Result<()> {
     let kind = wanted.urn.kind();
     wanted.existing = match session.find(&wanted.urn).await {
         // Reading inside a tenant that does not exist yet is forbidden.
         Err(failure) if failure.forbidden => None,
         found => found?,
     };
+    // The author of the file has not removed a secret that they could not see.
+    for field in
+        document["status"][WITHHELD_FIELDS].as_array().into_iter().flatten().filter_map(Value::as_str)
+    {
+        let Some(spec) = wanted.body["spec"].as_object_mut().filter(|spec| !spec.contains_key(field)) else {
+            continue;
+        };
+        match wanted.existing.as_ref().and_then(|existing| existing.spec.get(field)) {
+            Some(value) => _ = spec.insert(field.to_owned(), value.clone()),
+            None if wanted.existing.is_some() => {}
+            None => {
+                let message =
+                    format!("{} lacks spec.{field}, which its reader could not see", full_name(&wanted.urn));
+                return Err(Failure::usage(message).next("Add the field to the file, or remove its status"));
+            }
+        }
+    }
     let checked = session.client.check_fields(&wanted.urn, &wanted.body).await;
     checked.map_err(|error| session.failure("write", &wanted.urn, &error).next(NOTHING_CHANGED))?;
     // A file with a version is an edited copy of the resource, so its author has removed what it lacks.
