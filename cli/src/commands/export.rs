@@ -13,7 +13,7 @@
 //! ```
 //!
 //! Invariants: instances keep running; the snapshot from which an instance is read is deleted however the command ends, unless the
-//! server is unreachable; a file that already has the right digest is not downloaded again.
+//! server is unreachable; an interrupted export is resumed, and a finished one is refreshed.
 
 mod definitions;
 mod disk;
@@ -27,6 +27,7 @@ mod progress;
 mod readme;
 mod tpm;
 mod unknown;
+mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File, TryLockError};
@@ -38,24 +39,19 @@ use parking_lot::Mutex;
 use rempart_api::hardware::HardwareProfile;
 use rempart_api::snapshot::EXPORT_OF;
 use rempart_api::storage::BootMode;
-use rempart_api::{ErrorCode, Kind, Reference, ResourceView, Urn};
-use serde_json::json;
+use rempart_api::{Kind, ResourceView, Urn};
 use sha2::{Digest as _, Sha256};
 
-use crate::args::WaitOptions;
-use crate::commands::image::sha256;
 use crate::commands::import::is_same_sku;
 use crate::commands::resources::request_deletion;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::quantity::bytes;
 use crate::plumbing::screen::Format;
 use crate::plumbing::session::{Session, full_name, referred};
-use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::{argument, output};
-pub(crate) use definitions::named_instance;
+pub(crate) use definitions::{document, named_instance};
 pub(crate) use disk::hex;
 pub(crate) use instance::{BOOT, volumes as instance_volumes};
-use manifest::{Disk, Manifest, StorageClass};
+use manifest::{Manifest, StorageClass};
 use unknown::UnknownKinds;
 
 /// `export`
@@ -67,7 +63,7 @@ use unknown::UnknownKinds;
 Instances keep running: each is read from a temporary snapshot. To resume an interrupted export, repeat the command. The directory's
 README.md explains how to start an instance with plain libvirt; rempart import restores everything, in this cloud or another.")]
 pub(crate) struct Export {
-    /// Output directory: a new one, or that of an earlier export, whose contents are kept
+    /// Output directory: a new one, or that of an earlier export to resume or refresh
     directory: PathBuf,
     /// Export only this instance and the resources that it uses; can be repeated
     #[arg(long = "instance", value_name = "NAME", value_parser = argument::name)]
@@ -76,8 +72,6 @@ pub(crate) struct Export {
 
 /// Timeout for the request that deletes the snapshot when the command is interrupted.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(20);
-/// Maximum wait for the previous instance's snapshot to be deleted before the next one is taken.
-const DELETE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// Returns whether a snapshot was taken by an export.
 fn is_export_snapshot(view: &ResourceView) -> bool {
@@ -321,118 +315,6 @@ impl Exporter<'_> {
         class.customer_key |= status["customerKey"] == true;
     }
 
-    /// Exports the disks of an instance, or an unattached volume, from a single point in time. Returns whether it downloaded them.
-    async fn disks(&mut self, source: &Urn, volumes: &[Urn], resources: &Resources<'_>) -> Result<bool> {
-        let intact = self.intact_disks(volumes).await?;
-        if intact.len() == volumes.len() && intact.iter().all(|disk| disk.taken_at == intact[0].taken_at) {
-            let note = |disk: &Disk| format!("{}: already exported at {}.", disk.file, disk.taken_at);
-            intact.iter().for_each(|disk| self.session.screen.note(&note(disk)));
-            self.manifest.disks.add_all(&intact);
-            return Ok(false);
-        }
-        let (snapshot, taken_at) = match self.take_snapshot(source).await {
-            Ok(taken) => taken,
-            Err(failure) if failure.exit == Exit::Refused => {
-                self.hold(None);
-                if source.kind() == Kind::BlockStorage && failure.code == Some(ErrorCode::NotProvisioned) {
-                    return self.unused_volume(source, resources).await.map(|()| true);
-                }
-                self.refuse(source, failure);
-                return Ok(false);
-            }
-            Err(failure) => return Err(failure),
-        };
-        for volume in volumes {
-            if let Some(disk) =
-                intact.iter().find(|disk| disk.volume == volume.name() && disk.taken_at == taken_at)
-            {
-                self.manifest.disks.add(disk.clone());
-                continue;
-            }
-            let tpm = self.export_tpm(&snapshot, volume, resources).await?;
-            let file = format!("{}/disks/{}.qcow2", volume.workspace(), volume.name());
-            let to = self.directory.join(&file);
-            let fetched = disk::fetch(self.session, &snapshot, volume, &to).await?;
-            self.session.screen.note(&format!("{file}: {}.", bytes(fetched.size_bytes)));
-            let boot = self.boot(volume, resources).await?;
-            self.manifest.disks.add(Disk {
-                workspace: volume.workspace().to_owned(),
-                volume: volume.name().to_owned(),
-                file,
-                sha256: fetched.sha256,
-                size_bytes: fetched.size_bytes,
-                taken_at: taken_at.clone(),
-                boot,
-                serial: fetched.serial,
-                lacks_tpm: tpm.is_none() && tpm::has_tpm(volume, resources),
-                tpm,
-            });
-            self.keep()?;
-        }
-        request_deletion(self.session, &snapshot).await?;
-        self.hold(None);
-        self.deleting = Some(snapshot);
-        Ok(true)
-    }
-
-    /// Records that the server refused to provide the data of an instance or volume.
-    fn refuse(&mut self, source: &Urn, failure: Failure) {
-        self.session.screen.note(&format!("warning: {}", failure.text));
-        self.manifest.record_missing(format!("disk of {}", full_name(source)), failure.text);
-        self.refused += 1;
-    }
-
-    fn hold(&self, snapshot: Option<Urn>) {
-        *self.snapshot.lock() = snapshot;
-    }
-
-    /// Returns the disks that an earlier run downloaded and that are still intact.
-    async fn intact_disks(&self, volumes: &[Urn]) -> Result<Vec<Disk>> {
-        let Some(before) = &self.previous else { return Ok(Vec::new()) };
-        let mut intact = Vec::new();
-        for disk in volumes.iter().filter_map(|volume| before.disk(volume.workspace(), volume.name())) {
-            let path = self.directory.join(&disk.file);
-            if path.exists() && self.has_intact_tpm(disk, before) {
-                let label = format!("checking {}", disk.file);
-                let digest = sha256(self.session.screen, &label, &path, disk.size_bytes).await?;
-                intact.extend((digest == disk.sha256).then(|| disk.clone()));
-            }
-        }
-        Ok(intact)
-    }
-
-    /// Returns the snapshot to read and its timestamp. Reuses a snapshot left by an interrupted run.
-    async fn take_snapshot(&mut self, source: &Urn) -> Result<(Urn, String)> {
-        let session = self.session;
-        if let Some(deleting) = self.deleting.take() {
-            let wait_options = WaitOptions { no_wait: false, timeout: Some(DELETE_TIMEOUT.as_secs()) };
-            // Its host may be down for a long time, and the next snapshot may be on another host.
-            if let Err(failure) = wait::until(session, &deleting, Goal::Gone, wait_options).await {
-                session.screen.note(&format!("warning: {}", failure.text));
-            }
-        }
-        // Specific to this directory: another export of the same resource may be in progress.
-        let mark = hex(&Sha256::digest(format!("{} {source}", self.manifest.id))[..6]);
-        let snapshot = source.sibling(Kind::Snapshot, &format!("export-{mark}"));
-        let field = if source.kind() == Kind::Instance { "instanceRef" } else { "blockStorageRef" };
-        let body = json!({ "annotations": { EXPORT_OF: source.name() }, "spec": { field: Reference::to_urn(source) } });
-        let wait_options = WaitOptions { no_wait: false, timeout: None };
-        // Record it before sending the request, because the response may be lost.
-        self.hold(Some(snapshot.clone()));
-        while let Some(existing) = session.create_or_find(&snapshot, &body).await? {
-            if existing.metadata.deleted_at.is_none() {
-                break;
-            }
-            wait::until(session, &snapshot, Goal::Gone, wait_options).await?;
-        }
-        let view = wait::until(session, &snapshot, Goal::Active, wait_options).await?;
-        let taken_at = view.as_ref().and_then(|view| view.status.as_ref()?["takenAt"].as_str());
-        match taken_at {
-            Some(taken_at) => Ok((snapshot, taken_at.to_owned())),
-            None => Err(Failure::failed(format!("{} was deleted before it was read", full_name(&snapshot)))),
-        }
-    }
-
     /// Writes a file atomically.
     fn write(&mut self, file: &str, content: impl AsRef<[u8]>) -> Result<()> {
         let path = self.directory.join(file);
@@ -445,9 +327,13 @@ impl Exporter<'_> {
     }
 
     fn finish(mut self) -> Result<(Manifest, usize)> {
+        let own = self.manifest.disks.len();
         self.add_earlier();
         let text = readme::text(&self.manifest, &self.directory);
         self.write("README.md", &text)?;
+        let mut disks = self.manifest.disks.to_vec();
+        disks[..own].iter_mut().for_each(|disk| disk.is_resumable = false);
+        self.manifest.disks = disks.into();
         self.manifest.write(&self.directory)?;
         self.next_checkpoint = None;
         let disks = self.manifest.disks.iter().map(|disk| (&disk.file, &disk.sha256));

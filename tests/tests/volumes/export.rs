@@ -36,7 +36,7 @@ async fn instance_survives_export_and_import() {
     succeeds(&lab, home, "create security-group front -w w --allow tcp:443");
     let spare = json!({ "spec": { "sizeGB": 1, "skuRef": "skus/le500" } });
     lab.alice.put(&volume("spare"), &spare).await.expect("a volume that nothing uses");
-    Shell::open(&lab, &uid).write(&data, "kept").await;
+    Shell::open(&lab, &uid).write(&data, "stale").await;
 
     check_interrupted_export_leaves_no_snapshot(&mut lab, home).await;
     check_ranged_downloads(&lab).await;
@@ -53,14 +53,12 @@ async fn instance_survives_export_and_import() {
         .current_dir(home.join("out"))
         .status();
     assert!(sums.expect("it runs").success());
-    // The guest keeps writing. A repeated export keeps the existing files, even those of deleted resources.
+    // A repeated export has the current data, and keeps the resources that were deleted since.
     succeeds(&lab, home, "delete security-group front -w w --yes");
+    Shell::open(&lab, &uid).write(&data, "kept").await;
+    succeeds(&lab, home, "export out");
     Shell::open(&lab, &uid).write(&data, "later").await;
-    let again = rempart(&lab, home, "export out");
-    assert!(
-        String::from_utf8_lossy(&again.stderr).contains("w/disks/data.qcow2: already exported"),
-        "{again:?}"
-    );
+    check_unfinished_export_is_resumed(&lab, home);
 
     fails(&lab, home, "import out", "already exists and is left unchanged");
     let planned = succeeds(&lab, home, "import out -w back --dry-run");
@@ -165,6 +163,18 @@ async fn check_interrupted_export_leaves_no_snapshot(lab: &mut Lab, home: &Path)
     let left = lab.alice.get(&snapshot(&taken)).await;
     assert!(left.is_err() || left.is_ok_and(|view| view.metadata.deleted_at.is_some()), "it is to go");
     lab.start_agent();
+}
+
+fn check_unfinished_export_is_resumed(lab: &Lab, home: &Path) {
+    succeeds(lab, home, "export resumed");
+    // The next run fails at its last step, after it has downloaded the disks.
+    let readme = home.join("resumed/README.md");
+    std::fs::remove_file(&readme).and_then(|()| std::fs::create_dir(&readme)).expect("an obstacle");
+    fails(lab, home, "export resumed", "README.md");
+    std::fs::remove_dir(&readme).expect("it is empty");
+    let again = rempart(lab, home, "export resumed");
+    let notes = String::from_utf8_lossy(&again.stderr);
+    assert!(again.status.success() && notes.contains("w/disks/data.qcow2: already exported"), "{again:?}");
 }
 
 /// A download in parts equals a whole one, and a snapshot that is being deleted cannot be downloaded.

@@ -123,7 +123,7 @@ pub(super) fn add_earlier(file: &Path, documents: &mut Vec<Value>) -> Result<Vec
     Ok(earlier)
 }
 
-pub(super) fn document(urn: &Urn, view: &ResourceView) -> Value {
+pub(crate) fn document(urn: &Urn, view: &ResourceView) -> Value {
     let mut metadata = json!({ "kind": urn.kind().info().name, "name": urn.name() });
     if !urn.network().is_empty() {
         metadata["network"] = json!(urn.network());

@@ -65,6 +65,7 @@ impl Exporter<'_> {
                     serial: serial.cloned().unwrap_or_default(),
                     tpm: None,
                     lacks_tpm: has_tpm(volume, resources),
+                    is_resumable: false,
                 };
                 self.manifest.disks.add(disk);
                 if has_tpm(volume, resources) {

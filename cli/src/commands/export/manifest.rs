@@ -103,6 +103,9 @@ pub(crate) struct Disk {
     /// Whether the volume has a TPM that could not be exported.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) lacks_tpm: bool,
+    /// Whether the run that downloaded the disk is unfinished, so that its repetition keeps the disk.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_resumable: bool,
 }
 
 /// The files of a TPM, as paths within the export directory.
