@@ -6,6 +6,7 @@
 mod cd;
 mod dangling;
 mod directory;
+mod firewalls;
 mod fitting;
 mod foreign;
 mod identity;

@@ -120,3 +120,24 @@ async fn exports_with_cycles_encryption_and_many_resources_import() {
     fails(&lab, home, "import out -w small", "the import needs");
     assert!(succeeds(&lab, home, "import out -w large --dry-run").matches("will be created").count() > MANY);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn import_reuses_no_wider_security_group() {
+    let lab = Lab::open(1).await;
+    let home = tempfile::tempdir().expect("a home");
+    let home = home.path();
+    succeeds(&lab, home, "security-group create app --allow tcp:22@192.0.2.0/24 -w w");
+    succeeds(&lab, home, "create network back -w w");
+    let nic =
+        json!({ "subnetRef": "networks/back/subnets/back", "securityGroupRefs": ["security-groups/app"] });
+    put(&lab, Kind::Nic, "eth", nic).await;
+    for line in
+        ["export out -w w", "workspace create other", "security-group create app --allow any -w other"]
+    {
+        succeeds(&lab, home, line);
+    }
+    fails(&lab, home, "import out -w other", "may allow more than the exported one");
+    succeeds(&lab, home, "delete security-group app -w other --yes");
+    succeeds(&lab, home, "security-group create app --allow tcp:22@192.0.2.0/24 -w other");
+    succeeds(&lab, home, "import out -w other");
+}

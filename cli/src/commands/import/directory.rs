@@ -12,7 +12,7 @@ use super::fitting::TargetCatalog;
 use super::steps::{self, Action, Step};
 use super::volume::{VolumeContent, mark_of};
 use super::{
-    Import, UNFINISHED, cd, check_file, check_owned, dangling, identity, images, is_unfinished,
+    Import, UNFINISHED, cd, check_file, check_owned, dangling, firewalls, identity, images, is_unfinished,
     mark_as_imported, preflight, print_line, remove_protection, routes, set_entry, tenant, within,
 };
 use crate::commands::apply;
@@ -137,9 +137,11 @@ impl ImportPlan<'_> {
                 );
             }
         }
+        let exported = definitions.clone();
         for note in dangling::remove(self.session, &mut definitions).await? {
             self.print_line(&note)?;
         }
+        firewalls::check(self.session, &exported, &definitions).await?;
         dangling::disown(&mut definitions);
         // Instances need the plan for their NICs, which may be in another workspace.
         definitions.sort_by_key(|(urn, _)| urn.kind() == Kind::Instance);
