@@ -37,9 +37,12 @@ fn field_groups(kind: Kind) -> &'static [&'static [&'static str]] {
             &["keepWeekly"],
             &["keepMonthly"],
             &["timeZone"],
+            &["quiesce"],
             &["target"],
             &["bucketRef"],
         ],
+        // Without a group, these admit everyone.
+        Kind::LoadBalancer | Kind::NatGateway => &[&["securityGroupRef"]],
         Kind::Budget => &[&["enforced"]],
         Kind::Host => &[&["cordoned"], &["bmcUrl", "bmcUsername", "bmcCertificateSha256"]],
         Kind::Tenant => &[&["suspended"], &["quota"], &["extendedQuota"], &["subjects"]],
@@ -93,6 +96,15 @@ impl ResourceView {
         }
         all
     }
+}
+
+#[test]
+fn a_schedule_keeps_quiescing_until_a_request_turns_it_off() {
+    let keeps_quiesce = |spec: Value| {
+        let omitted = OmittedSafeguards::of(Kind::BackupSchedule, &serde_json::json!({ "spec": spec }));
+        omitted.fields.contains(&"quiesce".to_owned())
+    };
+    assert!(keeps_quiesce(serde_json::json!({})) && !keeps_quiesce(serde_json::json!({ "quiesce": false })));
 }
 
 #[test]

@@ -6,6 +6,8 @@
 //! - an extension or annotation whose key begins with `rempart.`;
 //! - an optional top-level field in the spec of one of Rempart's own kinds.
 //!
+//! The security group of a load balancer or NAT gateway counts as one too, because it is a safeguard.
+//!
 //! The rule lists no settings, so it covers later ones. The server applies it; clients use it for previews and for older servers.
 
 use serde_json::{Map, Value};
@@ -39,6 +41,9 @@ pub fn is_creation_only(extension: &str) -> bool {
 fn is_setting(kind: Kind, section: &str, key: &str) -> bool {
     if section != "spec" {
         return key.starts_with("rempart.");
+    }
+    if matches!((kind, key), (Kind::LoadBalancer | Kind::NatGateway, "securityGroupRef")) {
+        return true;
     }
     let required = fields::inlined_schema(kind).and_then(|schema| schema["required"].as_array());
     // Omitting the keys of a service account or an endpoint revokes them, and a revocation must never be ignored.

@@ -103,5 +103,15 @@ async fn misspelt_keys_and_renames_open_nothing() {
     cli.edit("# lifecycle", "lifecycle { create_before_destroy = true }");
     cli.succeeds("apply -auto-approve");
     cli.assert_empty_plan();
+
+    // A PUT that omits the balancer's group keeps it, and a configuration that omits it removes it.
+    let front = group("front").sibling(Kind::LoadBalancer, "front");
+    let mut body = fixture.alice.get(&front).await.expect("it exists").to_body();
+    body["spec"].as_object_mut().expect("a spec").remove("securityGroupRef");
+    let (_, balancer) = fixture.alice.put(&front, &body).await.expect("accepted");
+    assert!(balancer.spec["securityGroupRef"].to_string().contains("new"), "{balancer:?}");
+    cli.edit("security_group_ref = rempart_security_group.db.id", "");
+    cli.succeeds("apply -auto-approve");
+    assert!(fixture.alice.get(&front).await.expect("it exists").spec["securityGroupRef"].is_null());
     cli.succeeds("destroy -auto-approve");
 }

@@ -94,9 +94,14 @@ impl ReconcileRound<'_> {
     }
 
     fn update(&self, kind: Kind, changed: &ResourceView) -> BatchWrite {
+        let mut body = changed.to_body();
+        // The server would keep an omitted security group.
+        if kind == Kind::LoadBalancer && changed.spec.get("securityGroupRef").is_none() {
+            body["spec"]["securityGroupRef"] = Value::Null;
+        }
         let mut write = self.batch_write(kind, &changed.metadata.name);
-        (write.body, write.if_unmodified_since) =
-            (Some(changed.to_body()), changed.metadata.resource_version);
+        write.body = Some(body);
+        write.if_unmodified_since = changed.metadata.resource_version;
         write
     }
 
