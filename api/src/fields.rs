@@ -117,10 +117,15 @@ pub fn unknown(kind: Kind, spec: &Value) -> Vec<UnknownField> {
 }
 
 impl UnknownField {
-    /// Returns whether the field is inside a firewall rule of `kind`. Such a field is refused, because an omitted part of a rule
-    /// allows everything.
+    /// Returns whether the field is inside a rule of `kind`: a firewall rule, or the scope of a role assignment. Such a field is
+    /// refused, because an omitted part of a rule allows everything.
     pub fn is_in_rule(&self, kind: Kind) -> bool {
-        kind == Kind::SecurityGroupRule || kind == Kind::SecurityGroup && self.pointer.starts_with("/rules/")
+        match kind {
+            Kind::SecurityGroupRule => true,
+            Kind::SecurityGroup => self.pointer.starts_with("/rules/"),
+            Kind::RoleAssignment => self.pointer.starts_with("/scopes/"),
+            _ => false,
+        }
     }
 }
 

@@ -1,7 +1,8 @@
 //! Attributes that are declared as dynamic, so that the provider sees their misspelt keys.
 //!
-//! Terraform converts a value to its declared type, and drops unknown keys of objects in silence. An omitted part of a firewall rule
-//! allows everything, so the provider converts rules itself. The rest of the provider sees only converted values.
+//! Terraform converts a value to its declared type, and drops unknown keys of objects in silence. An omitted part of a firewall rule,
+//! a scope or a quota allows everything, so the provider converts those itself.
+//! The rest of the provider sees only converted values.
 //!
 //! Invariant: a value that goes back unchanged keeps the type in which Terraform sent it. Terraform requires that of a plan.
 

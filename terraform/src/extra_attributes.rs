@@ -172,6 +172,18 @@ pub fn validate(resource: &Resource, config: &Object, can_leave_no_trace: bool) 
         faults
             .push(at("extensions", error(format!("{TPM_STATE} can only be \"{NEW}\" in Terraform"), detail)));
     }
+    if let (Kind::RoleAssignment, Some(Value::List(scopes))) = (resource.kind, config.get("scopes")) {
+        let no_workspaces = Value::List(Vec::new());
+        if scopes.iter().any(
+            |scope| matches!(scope, Value::Object(scope) if scope.get("workspaces") == Some(&no_workspaces)),
+        ) {
+            let detail = "List at least one workspace. To grant the whole tenant, write the scope as {}.";
+            faults.push(at(
+                "scopes",
+                error("An empty list of workspaces would grant the whole tenant", detail),
+            ));
+        }
+    }
     faults.extend(first_boot::validate(config));
     faults.extend(protection::validate(config));
     faults

@@ -149,8 +149,15 @@ impl Resource {
             if ["labels", "annotations"].contains(&attribute.name.as_str()) {
                 attribute.name = format!("spec_{}", attribute.name);
             }
-            let is_firewall = matches!(info.kind, Kind::SecurityGroup | Kind::SecurityGroupRule);
-            attribute.is_dynamic = is_firewall && !attribute.kind.nested().is_empty();
+            let omission_allows_all = matches!(
+                info.kind,
+                Kind::SecurityGroup
+                    | Kind::SecurityGroupRule
+                    | Kind::RoleAssignment
+                    | Kind::Tenant
+                    | Kind::WorkspaceQuota
+            );
+            attribute.is_dynamic = omission_allows_all && !attribute.kind.nested().is_empty();
             // The server returns its default, so the plan must contain it too.
             if !attribute.default.is_empty() {
                 attribute.presence = Presence::Defaulted;

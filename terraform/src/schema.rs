@@ -160,7 +160,7 @@ impl Attribute {
             computed: matches!(self.presence, Presence::Defaulted | Presence::Computed)
                 || self.has_two_nothings()
                 // A null of one type may then stand for that of another.
-                || self.is_dynamic,
+                || self.is_dynamic && self.presence != Presence::Required,
             sensitive: self.sensitive,
             write_only: self.write_only,
             description_kind: protocol::StringKind::Markdown.into(),

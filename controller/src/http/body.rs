@@ -88,9 +88,9 @@ fn read_replacement(urn: &Urn, region: &str, json: &Value) -> Result<(Body, Vec<
 fn unknown_in_rule(field: &UnknownField) -> ApiError {
     let why = match &field.nearest {
         Some(nearest) => {
-            message!("rule.field-misspelt", "is not a field of a rule; did you mean {nearest:?}?")
+            message!("rule.field-misspelt", "is not a known field; did you mean {nearest:?}?")
         }
-        None => message!("rule.field-unknown", "is not a field of a rule; remove it"),
+        None => message!("rule.field-unknown", "is not a known field; remove it"),
     };
     invalid(&format!("/spec{}", field.pointer), why)
 }

@@ -64,7 +64,7 @@ async fn misspelt_keys_and_renames_open_nothing() {
     ] {
         let refused =
             fixture.alice.put(&urn, &json!({ "spec": spec })).await.expect_err("a field is unknown");
-        assert!(refused.to_string().contains("ports/until: is not a field of a rule"), "{refused}");
+        assert!(refused.to_string().contains("ports/until: is not a known field"), "{refused}");
     }
     if !has_terraform() {
         return;
@@ -114,4 +114,48 @@ async fn misspelt_keys_and_renames_open_nothing() {
     cli.succeeds("apply -auto-approve");
     assert!(fixture.alice.get(&front).await.expect("it exists").spec["securityGroupRef"].is_null());
     cli.succeeds("destroy -auto-approve");
+}
+
+const GRANTS: &str = r#"
+resource "rempart_role_assignment" "carol" {
+  name   = "carol"
+  roles  = ["seca.workspace-viewer"]
+  subs   = ["carol"]
+  scopes = [{ workspaces = ["w"] }]
+}
+
+resource "rempart_workspace_quota" "w" {
+  name  = "w"
+  quota = { vcpu = 4 }
+}
+"#;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn misspelt_scopes_and_quotas_allow_nothing() {
+    let fixture = fixture().await;
+    let spec =
+        json!({ "roles": ["seca.workspace-viewer"], "subs": ["carol"], "scopes": [{ "workspace": ["w"] }] });
+    let raw = Urn::in_tenant(Kind::RoleAssignment, "acme", "raw");
+    let refused = fixture.alice.put(&raw, &json!({ "spec": spec })).await.expect_err("a field is unknown");
+    assert!(refused.to_string().contains("did you mean \"workspaces\""), "{refused}");
+    if !has_terraform() {
+        return;
+    }
+    let dir = tempfile::tempdir().expect("a directory");
+    let cli = TerraformCli::with_resources(&fixture, dir.path(), GRANTS);
+    cli.succeeds("apply -auto-approve");
+    cli.assert_empty_plan();
+    for (right, wrong, error) in [
+        ("{ workspaces =", "{ workspace =", "Unknown key workspace in scopes[0]"),
+        ("workspaces = [\"w\"]", "workspaces = []", "would grant the whole tenant"),
+        ("vcpu =", "vcpus =", "Unknown key vcpus in quota"),
+    ] {
+        cli.edit(right, wrong);
+        cli.fails("plan", error);
+        cli.edit(wrong, right);
+    }
+    cli.edit("{ workspaces = [\"w\"] }", "{}");
+    cli.edit("vcpu = 4", "instances = 2");
+    cli.succeeds("apply -auto-approve");
+    cli.assert_empty_plan();
 }

@@ -105,7 +105,9 @@ fn unknown_fields_have_no_effect_but_are_refused_in_rules() {
             }
         }
         match urn.kind() {
-            Kind::SecurityGroup | Kind::SecurityGroupRule => assert!(parsed(&urn, &more).is_err(), "{urn}"),
+            Kind::SecurityGroup | Kind::SecurityGroupRule | Kind::RoleAssignment => {
+                assert!(parsed(&urn, &more).is_err(), "{urn}")
+            }
             _ => assert_eq!(parsed(&urn, &more), Ok(expected), "{urn}"),
         }
     }
