@@ -3,6 +3,7 @@
 //! SECA's role assignments hold names, and a name can be reused once its resource is deleted. Invariant: no permission passes to a
 //! later holder of a name. The resources in a tenant's own role are patterns, which are meant to cover later resources too.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rempart_api::authorization::{RoleAssignmentSpec, RoleScope};
@@ -116,6 +117,9 @@ impl Tx {
             self.revoke_roles_of(&subject);
             return self.remove_from_tenants(&subject);
         }
+        if deleted.kind() == Kind::Tenant {
+            return self.revoke_accounts_of(deleted.name());
+        }
         // The assignments of a deleted tenant are deleted anyway, and searching them for each workspace would take quadratic time.
         if self
             .state
@@ -164,6 +168,17 @@ impl Tx {
                     self.revoke(&object.urn, GrantedName::Workspace(workspace));
                 }
             }
+        }
+    }
+
+    /// Revokes the permissions of all service accounts of a tenant, including those that it has never created.
+    fn revoke_accounts_of(&mut self, tenant: &str) {
+        let prefix = account_subject(tenant, "");
+        let first = (Name::from(&*prefix), Name::default(), Name::default(), Urn::global(Kind::Region, ""));
+        let entries = self.state.assigned.range(first..).take_while(|(named, ..)| named.starts_with(&prefix));
+        let subjects: BTreeSet<Name> = entries.map(|(subject, ..)| subject.clone()).collect();
+        for subject in subjects {
+            self.revoke_roles_of(&subject);
         }
     }
 

@@ -52,12 +52,14 @@ fn the_accounts_of_a_deleted_tenant_lose_their_permissions_in_other_tenants() {
     world.created(&partner, json!({ "owners": [world.actor] }));
     world.created(&Urn::in_tenant(Kind::ServiceAccount, "partner", "ci"), json!({ "keys": [] }));
     world.created(&owned, json!({ "owners": ["sa:partner/ci"] }));
-    assign(&mut world, "partner", &[ADMIN], &["sa:partner/ci"], json!([{}]));
+    let subjects = ["sa:partner/ci", "sa:partner/never-created", "sa:partner-2/ci"];
+    assign(&mut world, "partner", &[ADMIN], &subjects, json!([{}]));
     world.updated(&partner, json!({ "owners": [world.actor], "suspended": true }));
     world.deleted(&partner);
     world.apply(Command::WindDown(WindDownCommand { tenant: "partner".into() })).unwrap();
     assert!(world.is_gone(&partner));
     assert!(!world.state.knows("t1", "sa:partner/ci") && !world.state.owns("owned", "sa:partner/ci"));
+    assert!(!reads(&world, "sa:partner/never-created", "a") && reads(&world, "sa:partner-2/ci", "a"));
 }
 
 #[test]
