@@ -223,6 +223,9 @@ async fn delete_each(session: &Session<'_>, kind: Kind, urns: &[Urn], consent: C
         Kind::BackupTarget | Kind::BackupBucket => {
             "Its backups are kept, but cannot be restored until it is added again. Delete"
         }
+        Kind::Tenant => {
+            "This also deletes all its instances, volumes and backups, even protected ones. Delete"
+        }
         _ => "Delete",
     };
     confirm(session.screen, consent.yes, &format!("{question} {}?", names.join(", "))).await?;
