@@ -30,6 +30,7 @@ export const region = {
   createTenant: "Create tenant",
   quota: "Quota",
   unlimited: "unlimited",
+  defaultLimit: "default",
   suspend: "Suspend",
   resume: "Resume",
   suspended: "suspended",

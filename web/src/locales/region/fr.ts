@@ -32,6 +32,7 @@ export const region: typeof en = {
   createTenant: "Créer une organisation",
   quota: "Quota",
   unlimited: "illimité",
+  defaultLimit: "par défaut",
   suspend: "Suspendre",
   resume: "Réactiver",
   suspended: "suspendue",

@@ -62,7 +62,7 @@ export const Tenants = () => (
 /** The quota that forms propose for a new tenant. */
 export const DEFAULT_AMOUNTS: Record<string, string> = { instances: "20", vCPU: "64", ramGB: "256", storageGB: "2000", publicIps: "8" };
 
-/** Converts form values to a quota. An empty field means no limit. */
+/** Converts form values to a quota. An empty field means no limit, or the server's default for `resources`. */
 export const quotaOf = (amounts: Record<string, string>) =>
   Object.fromEntries(
     Object.entries(amounts)
@@ -91,7 +91,7 @@ export function Amounts({ amounts, onAmount }: { amounts: Record<string, string>
           key={what}
           label={quotaLabel(what)}
           min={0}
-          placeholder={t.unlimited}
+          placeholder={what === "resources" ? t.defaultLimit : t.unlimited}
           value={amounts[what] ?? ""}
           onValue={(amount) => onAmount(what, amount)}
         />
