@@ -37,8 +37,12 @@ async fn saved_plan_changes_only_the_settings_that_it_shows() {
         (&json!("db"), &body["extensions"])
     );
 
-    // After a refresh, the plan shows that the protection returns to its default.
+    // Even after a refresh, only a configuration that says so removes the protection.
     let state = provider.read("rempart_instance", &state).await.expect("a state");
+    let (planned, _) = provider.plan("rempart_instance", Some(&state), &labelled).await.expect("a plan");
+    let state = provider.apply("rempart_instance", Some(&state), Some(planned)).await.0.expect("a state");
+    assert_eq!(read().await["extensions"], body["extensions"]);
+    labelled.insert("deletion_protection".to_owned(), json!(false).into());
     let (planned, _) = provider.plan("rempart_instance", Some(&state), &labelled).await.expect("a plan");
     provider.apply("rempart_instance", Some(&state), Some(planned)).await;
     assert_eq!(read().await["extensions"], json!({ FAILOVER: "high" }));

@@ -128,7 +128,19 @@ fn golden_cores_round_trip() {
     let opened = CoreState { restored: Some(Arc::new(opened)), ..restored.clone() };
     let default_skus = Arc::new([Urn::in_tenant(Kind::StorageSku, "public", "le500")].into());
     let defaults = CoreState { version: ClusterVersion(4), default_skus, ..core.clone() };
+    let revocation = rempart_model::CephRevocation {
+        id: 12,
+        is_distrusted: true,
+        pools: [(uuid(9), vec![[192, 0, 2, 7].into()])].into(),
+        trouble: Some("it is a monitor".into()),
+    };
+    let revocations = CoreState {
+        ceph_revocations: Arc::new([("h2".into(), revocation)].into()),
+        revoked_tokens: Arc::new([("alice".into(), time(4))].into()),
+        ..core.clone()
+    };
     let label = |core: &CoreState| match core {
+        CoreState { revoked_tokens, .. } if !revoked_tokens.is_empty() => "revocations".to_owned(),
         CoreState { recovery, .. } if recovery.kit.is_some() => "recovery".to_owned(),
         CoreState { audit, .. } if audit.checkpoint.is_some() => "audit".to_owned(),
         CoreState { metered: Some(_), .. } => "metered".to_owned(),
@@ -160,6 +172,7 @@ fn golden_cores_round_trip() {
             crate::metering::closed_core(),
             crate::audit::core(),
             crate::recovery::core(),
+            revocations,
         ],
         label,
         &labels,

@@ -110,6 +110,23 @@ fn schedule_creates_due_backups_and_prunes_old_ones() {
 }
 
 #[test]
+fn backup_that_may_lack_changes_does_not_displace_a_sound_one() {
+    let mut world = World::with_running_instance();
+    world.upgrade(3);
+    world.created(&Urn::global(Kind::BackupTarget, "main"), json!({ "place": "/mnt" }));
+    world.created(&schedule(), json!({ "everyHours": 24, "keep": 1 }));
+    back_up(&mut world, "sound");
+    back_up(&mut world, "doubted");
+    assert_eq!(due_actions(&world, 1).1, ["sound"]);
+
+    let mut doubted = world.get(&in_workspace(Kind::Backup, "doubted")).clone();
+    let crate::core::object::Detail::Backup(detail) = &mut doubted.detail else { panic!() };
+    detail.first.may_lack_changes = true;
+    world.state.insert(std::sync::Arc::new(doubted));
+    assert_eq!(due_actions(&world, 1).1, Vec::<String>::new());
+}
+
+#[test]
 fn instance_schedule_backs_up_only_its_instances() {
     let mut world = World::with_running_instance();
     world.upgrade(3);
