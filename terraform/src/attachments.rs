@@ -109,6 +109,7 @@ pub async fn detach(client: &Client, holder: &Urn, target: &Urn) -> Result<bool,
     if body["spec"] == view.spec {
         return Ok(false);
     }
+    rempart_api::safeguards::clear_removed(holder.kind(), &view.to_body(), &mut body);
     client.put_if(holder, &body, view.metadata.resource_version).await.map(|_| true)
 }
 

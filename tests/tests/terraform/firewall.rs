@@ -110,7 +110,18 @@ async fn misspelt_keys_and_renames_open_nothing() {
     body["spec"].as_object_mut().expect("a spec").remove("securityGroupRef");
     let (_, balancer) = fixture.alice.put(&front, &body).await.expect("accepted");
     assert!(balancer.spec["securityGroupRef"].to_string().contains("new"), "{balancer:?}");
-    cli.edit("security_group_ref = rempart_security_group.db.id", "");
+    cli.edit("security_group_ref = rempart_security_group.db.id", "# no group");
+    cli.succeeds("apply -auto-approve");
+    assert!(fixture.alice.get(&front).await.expect("it exists").spec["securityGroupRef"].is_null());
+
+    // Terraform deletes a group before it updates the balancer, so the provider has to detach it.
+    let resource = "resource \"rempart_security_group\" \"brief\" { name = \"brief\" }\noutput";
+    let reference = "security_group_ref = rempart_security_group.brief.id";
+    cli.edit("output", resource);
+    cli.edit("# no group", reference);
+    cli.succeeds("apply -auto-approve");
+    cli.edit(resource, "output");
+    cli.edit(reference, "");
     cli.succeeds("apply -auto-approve");
     assert!(fixture.alice.get(&front).await.expect("it exists").spec["securityGroupRef"].is_null());
     cli.succeeds("destroy -auto-approve");
