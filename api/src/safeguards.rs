@@ -50,6 +50,11 @@ fn field_groups(kind: Kind) -> &'static [&'static [&'static str]] {
     }
 }
 
+/// Returns whether a spec field of a kind is a safeguard.
+pub(crate) fn is_field(kind: Kind, field: &str) -> bool {
+    field_groups(kind).iter().any(|group| group.contains(&field))
+}
+
 /// The safeguards that the body of a PUT does not mention.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct OmittedSafeguards {

@@ -6,13 +6,13 @@
 //! - an extension or annotation whose key begins with `rempart.`;
 //! - an optional top-level field in the spec of one of Rempart's own kinds.
 //!
-//! The security group of a load balancer or NAT gateway counts as one too, because it is a safeguard.
+//! Every safeguard counts as a setting too, even in one of SECA's kinds.
 //!
 //! The rule lists no settings, so it covers later ones. The server applies it; clients use it for previews and for older servers.
 
 use serde_json::{Map, Value};
 
-use crate::{Kind, backup, fields, portability, snapshot};
+use crate::{Kind, backup, fields, portability, safeguards, snapshot};
 
 /// Member of a PUT's body: `true` keeps the omitted settings. Older servers ignore it, so check [`CLUSTER_VERSION_HEADER`] first.
 pub const KEEP_OMITTED: &str = "keepOmitted";
@@ -42,7 +42,7 @@ fn is_setting(kind: Kind, section: &str, key: &str) -> bool {
     if section != "spec" {
         return key.starts_with("rempart.");
     }
-    if matches!((kind, key), (Kind::LoadBalancer | Kind::NatGateway, "securityGroupRef")) {
+    if safeguards::is_field(kind, key) {
         return true;
     }
     let required = fields::inlined_schema(kind).and_then(|schema| schema["required"].as_array());
