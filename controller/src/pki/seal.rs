@@ -224,12 +224,8 @@ impl Sealer {
     /// # Errors
     /// When one does not open.
     pub fn open<'a>(&self, object: &'a Object) -> Result<Cow<'a, Object>, UnsealError> {
-        if !may_have_secrets(&object.spec) {
-            debug_assert!(
-                object.spec.clone().secrets_mut().is_empty(),
-                "may_have_secrets omits {}",
-                object.urn.kind()
-            );
+        // Most objects have no secrets, and need no copy.
+        if !object.spec.has_secrets() {
             return Ok(Cow::Borrowed(object));
         }
         let mut clear = object.clone();
@@ -244,21 +240,6 @@ fn key_of(all: &hmac::Key, one: Uuid) -> [u8; ROOT_BYTES] {
     let mut key = [0; ROOT_BYTES];
     key.copy_from_slice(hmac::sign(all, one.as_bytes()).as_ref());
     key
-}
-
-/// Avoids a copy for the majority of objects, which have no secrets.
-fn may_have_secrets(spec: &Spec) -> bool {
-    match spec {
-        Spec::ModelEndpoint(endpoint) => endpoint.private_key.is_some(),
-        Spec::Model(model) => model.hub_token.is_some(),
-        Spec::Certificate(certificate) => certificate.private_key.is_some(),
-        Spec::Instance(instance) => instance.user_data.is_some(),
-        Spec::BackupBucket(_) | Spec::ObjectGateway(_) => true,
-        Spec::NotificationChannel(channel) => channel.signing_secret.is_some(),
-        Spec::Host(host) => host.bmc_password.is_some(),
-        Spec::BackupTarget(target) => target.secret_access_key.is_some(),
-        _ => false,
-    }
 }
 
 fn name_of(urn: &Urn, field: &str) -> String {
