@@ -1,6 +1,6 @@
 //! Plans and runs the import of an export directory.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::hardware::{HardwareProfile, PROFILE, WATCHDOG};
 use rempart_api::portability::MAC_ADDRESS;
@@ -137,18 +137,23 @@ impl ImportPlan<'_> {
                 );
             }
         }
-        let exported = definitions.clone();
+        let exported = BTreeMap::from_iter(definitions.iter().cloned());
         for note in dangling::remove(self.session, &mut definitions).await? {
             self.print_line(&note)?;
         }
-        firewalls::check(self.session, &exported, &definitions).await?;
+        let mut existing = BTreeMap::new();
+        for (urn, _) in &definitions {
+            existing.extend(self.session.find(urn).await?.map(|view| (urn.clone(), view)));
+        }
+        firewalls::check(&exported, &definitions, &existing)?;
         dangling::disown(&mut definitions);
         // Instances need the plan for their NICs, which may be in another workspace.
         definitions.sort_by_key(|(urn, _)| urn.kind() == Kind::Instance);
         for (urn, body) in definitions {
             let from =
                 target.and(manifest.workspaces.first()).map_or(urn.workspace(), String::as_str).to_owned();
-            self.add(&from, urn, body).await?;
+            let present = existing.get(&urn);
+            self.add(&from, urn, body, present).await?;
         }
         for note in routes::pending(self.session, &self.steps).await? {
             self.print_line(&note)?;
@@ -160,9 +165,14 @@ impl ImportPlan<'_> {
     }
 
     /// Adds a resource of the workspace `from`. Fails if a volume or an instance is in the way.
-    async fn add(&mut self, from: &str, urn: Urn, mut body: Value) -> Result<()> {
+    async fn add(
+        &mut self,
+        from: &str,
+        urn: Urn,
+        mut body: Value,
+        existing: Option<&ResourceView>,
+    ) -> Result<()> {
         let (manifest, kind, name) = (self.manifest, urn.kind(), full_name(&urn));
-        let existing = self.session.find(&urn).await?;
         if kind == Kind::BackupSchedule && existing.is_none() && !self.import.schedules {
             return self.print_line(&format!(
                 "{name} is skipped: it would start immediately. Pass --schedules to create it"
@@ -175,7 +185,7 @@ impl ImportPlan<'_> {
             |disk| mark_of(&disk.sha256),
         );
         if matches!(kind, Kind::BlockStorage | Kind::Instance) {
-            existing.as_ref().map(|existing| check_owned(&urn, existing, &mark)).transpose()?;
+            existing.map(|existing| check_owned(&urn, existing, &mark)).transpose()?;
             mark_as_imported(&mut body, &mark);
         } else if !matches!(kind, Kind::Nic | Kind::PublicIp) {
             launch::move_mark(&mut body, from, urn.workspace());
@@ -185,12 +195,12 @@ impl ImportPlan<'_> {
             existing.status.as_ref().is_some_and(|status| status["macAddress"] == mac)
         };
         if nic.is_some_and(|nic| {
-            existing.as_ref().map_or(self.keeps_identity, |existing| has_mac(existing, &nic.mac_address))
+            existing.map_or(self.keeps_identity, |existing| has_mac(existing, &nic.mac_address))
         }) {
             self.same_macs.insert(urn.clone());
         }
         let is_partial =
-            existing.as_ref().is_some_and(is_unfinished) && (disk.is_some() || kind == Kind::SecurityGroup);
+            existing.is_some_and(is_unfinished) && (disk.is_some() || kind == Kind::SecurityGroup);
         self.resources.push((urn.clone(), existing.is_none() || is_partial));
         match disk {
             _ if existing.is_some() && !is_partial => {

@@ -2,14 +2,14 @@
 //!
 //! An import reuses the rules, security groups and NICs whose names are taken. Their contents may be anything.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use rempart_api::{Kind, Urn};
+use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::Value;
 
 use crate::commands::export::document;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::session::{Session, full_name, referred};
+use crate::plumbing::session::{full_name, referred};
 
 /// The kinds that decide which traffic passes, each with the spec fields that refer to it.
 const FILTERS: [(Kind, &[&str]); 3] = [
@@ -18,30 +18,28 @@ const FILTERS: [(Kind, &[&str]); 3] = [
     (Kind::Nic, &["primaryNicRef", "additionalNicRefs", "nicRef"]),
 ];
 
-/// Checks the definitions of an export. `exported` has them as they were written, and `wanted` without their dangling references.
-pub(super) async fn check(
-    session: &Session<'_>,
-    exported: &[(Urn, Value)],
+/// Checks the definitions in `wanted` against the `existing` resources of their names.
+///
+/// `exported` has the definitions as they were written, with the dangling references that `wanted` has lost.
+pub(super) fn check(
+    exported: &BTreeMap<Urn, Value>,
     wanted: &[(Urn, Value)],
+    existing: &BTreeMap<Urn, ResourceView>,
 ) -> Result<()> {
     let mut wider: BTreeSet<&Urn> = BTreeSet::new();
     for (kind, _) in FILTERS {
         for (urn, body) in wanted.iter().filter(|(urn, _)| urn.kind() == kind) {
-            let Some(existing) = session.find(urn).await? else { continue };
-            let present = &document(urn, &existing)["spec"];
-            let original = || exported.iter().find(|(other, _)| other == urn).map(|(_, body)| &body["spec"]);
-            let has_more = allows_more(kind, present, &body["spec"])
-                && original().is_none_or(|original| allows_more(kind, present, original));
+            let Some(view) = existing.get(urn) else { continue };
+            let present = &document(urn, view)["spec"];
+            let has_more =
+                [body, &exported[urn]].iter().all(|body| allows_more(kind, present, &body["spec"]));
             if has_more || filters_of(urn, present).any(|filter| wider.contains(&filter)) {
                 wider.insert(urn);
             }
         }
     }
-    for (urn, body) in wanted {
-        let Some(filter) = filters_of(urn, &body["spec"]).find(|filter| wider.contains(filter)) else {
-            continue;
-        };
-        if session.find(urn).await?.is_none() {
+    for (urn, body) in wanted.iter().filter(|(urn, _)| !existing.contains_key(urn)) {
+        if let Some(filter) = filters_of(urn, &body["spec"]).find(|filter| wider.contains(filter)) {
             let message = format!(
                 "{} would use the existing {}, which may allow more than the exported one",
                 full_name(urn),
