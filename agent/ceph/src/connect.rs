@@ -215,24 +215,28 @@ fn authorise(
 ) -> Result<CephxKey, CephError> {
     let entity = format!("client.rempart-{host_name}");
     let pool_grant = format!("{RBD_PROFILE} pool={pool}");
-    let create = ["auth", "get-or-create", &entity, "mon", RBD_PROFILE, "osd", &pool_grant];
-    let mut entries: Vec<AuthEntry> = match admin.query(&["auth", "get", &entity]) {
-        Err(error) if error.is_not_found() => Vec::new(),
-        entries => entries?,
+    let first_entry = |arguments: &[&str]| -> Result<Option<AuthEntry>, CephError> {
+        Ok(admin.query::<Vec<AuthEntry>>(arguments)?.into_iter().next())
     };
-    let granted = entries.first().map(|entry| entry.caps.clone());
-    if entries.first().map_or(Ok(false), |entry| lacks_key(pools, &entry.key))? {
-        // An earlier server of this name has that key, and must not share the new one's access.
-        admin.ceph(&["auth", "rm", &entity])?;
-        entries.clear();
-    }
-    if entries.is_empty() {
-        entries = admin.query(&create)?;
-    }
-    let Some(AuthEntry { key, caps }) = entries.into_iter().next() else {
+    let create = || first_entry(&["auth", "get-or-create", &entity, "mon", RBD_PROFILE, "osd", &pool_grant]);
+    let existing = match first_entry(&["auth", "get", &entity]) {
+        Err(error) if error.is_not_found() => None,
+        existing => existing?,
+    };
+    let earlier_caps = existing.as_ref().map(|entry| entry.caps.clone());
+    let entry = match existing {
+        None => create()?,
+        Some(entry) if has_key(pools, &entry.key)? => Some(entry),
+        Some(_) => {
+            // An earlier server of this name has that key, and must not share the new one's access.
+            admin.ceph(&["auth", "rm", &entity])?;
+            create()?
+        }
+    };
+    let Some(AuthEntry { key, caps }) = entry else {
         refuse!("Ceph returned no key for {entity}; check it with: ceph auth get {entity}");
     };
-    let mut extended = granted.unwrap_or_else(|| caps.clone());
+    let mut extended = earlier_caps.unwrap_or_else(|| caps.clone());
     let others =
         crate::maintenance::GRANTS.into_iter().chain([crate::revocation::GRANT]).map(|grant| ("mon", grant));
     for (service, grant) in [("mon", RBD_PROFILE), ("mon", crate::blocklist::GRANT), ("osd", &pool_grant)]
@@ -254,12 +258,12 @@ fn authorise(
     Ok(CephxKey { entity, secret: key })
 }
 
-/// Returns whether none of the connections in `pools` has the key `secret`.
-fn lacks_key(pools: &Path, secret: &str) -> Result<bool, CephError> {
+/// Returns whether one of the connections in `pools` has the key `secret`.
+fn has_key(pools: &Path, secret: &str) -> Result<bool, CephError> {
     let has_it = |directory: &PathBuf| {
         CephxKey::read(&directory.join(KEYRING_FILE)).is_ok_and(|key| key.secret == secret)
     };
-    Ok(!files::list(pools)?.iter().any(has_it))
+    Ok(files::list(pools)?.iter().any(has_it))
 }
 
 fn write_credentials(directory: &Path, record: &PoolRecord, key: &CephxKey) -> Result<(), CephError> {
