@@ -1,4 +1,4 @@
-//! This host's part in failovers (`docs/design/0035-failover.md`): probing and blocklisting other hosts, and lifting its own fence.
+//! This host's part in failovers (`docs/design/migration-and-failover.md`): probing and blocklisting other hosts, and lifting its own fence.
 //!
 //! Invariants: the host leaves Ceph's blocklist only while it has the current desired state, and uses no volume that has moved
 //! away; it does so once for each fence, so a delayed request cannot undo a later one.

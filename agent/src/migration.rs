@@ -1,4 +1,4 @@
-//! Carries out this host's part in migrations (`docs/design/0033-migration.md`).
+//! Carries out this host's part in migrations (`docs/design/migration-and-failover.md`).
 //!
 //! ```text
 //!   source                                                target

@@ -1,4 +1,4 @@
-//! Writes the blocks of an upload into a volume, and compares the volume with its checksum (`docs/design/0063-streamed-uploads.md`).
+//! Writes the blocks of an upload into a volume, and compares the volume with its checksum (`docs/design/import-and-export.md`).
 //!
 //! Invariants: a block is written only while the ledger says that the volume accepts blocks; a volume has one writer or verifier at a
 //! time, so no block arrives during or after its verification; a write discards the result of an earlier verification.

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Invariants: only ciphertext leaves the leader; a backup counts only after it has been read back; the root key is stored only under
-//! the recovery key. The reasons are in `docs/design/0073-recovery-kit.md`.
+//! the recovery key. The reasons are in `docs/design/backups.md`.
 
 mod kit;
 mod layout;

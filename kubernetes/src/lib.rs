@@ -1,6 +1,6 @@
 //! The drivers of a Kubernetes cluster whose nodes are Rempart instances.
 //!
-//! They are ordinary clients of the public API. `docs/design/0071-csi-driver.md` and `docs/design/0072-cloud-controller.md` explain
+//! They are ordinary clients of the public API. `docs/design/clients.md` and `docs/design/clients.md` explain
 //! their design.
 
 pub mod cloud;

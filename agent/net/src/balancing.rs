@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Every host checks the members itself and acts on its own results. Balancing therefore needs neither the controllers nor any
-//! particular host. The rules are in `firewall/balancers.rs`, and the reasons in `docs/design/0044-load-balancers.md`.
+//! particular host. The rules are in `firewall/balancers.rs`, and the reasons in `docs/design/load-balancers.md`.
 //!
 //! External clients have no host here, so a public balancer also has a front on two hosts (`data_plane/fronts.rs`).
 //! So has a balancer for HTTP or the PROXY protocol. Its fronts run proxies, which stand in for the members (`proxy_addresses.rs`).

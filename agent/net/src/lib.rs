@@ -3,7 +3,7 @@
 //! [`Network`] is the complete desired state of a tenant's network on this host. [`DataPlane::apply`] realises it as a network
 //! namespace with routes, neighbours, a VXLAN device to other hosts, and nftables rules. A bridged network has a bridge
 //! and a link to the operator's site instead of routes and a tunnel. Forwarding then needs only the kernel, and
-//! HAProxy for some load balancers, so it continues while the agent is down. For the rationale, see `docs/design/0021-networks-that-carry-packets.md`.
+//! HAProxy for some load balancers, so it continues while the agent is down. For the rationale, see `docs/design/networks.md`.
 //!
 //! The modules are layers: the values in `network` and `host`, then `kernel`, then the features, and `data_plane`, which composes
 //! them. ARCHITECTURE.md gives their order.

@@ -10,7 +10,7 @@
 //! A NIC can have only one device for each VLAN, so the networks of all tenants share it through a bridge.
 //!
 //! Invariant: no device of the operator is moved, enslaved or reconfigured, and none loses frames, its MAC address or its MTU. A
-//! mistake in a provider network therefore cannot cut the host off (`docs/design/0062-provider-networks.md`).
+//! mistake in a provider network therefore cannot cut the host off (`docs/design/networks.md`).
 
 pub(crate) mod survey;
 

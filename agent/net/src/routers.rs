@@ -6,7 +6,7 @@
 //! ```
 //!
 //! `firewall/routers.rs` expresses the routes as kernel rules. This module evaluates them for tracked connections. The reasons are in
-//! `docs/design/0046-routers.md`.
+//! `docs/design/networks.md`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

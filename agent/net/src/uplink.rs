@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The host's namespace belongs to the operator, so this module touches only its own devices and tables there, and leaves nothing
-//! behind once the last network has gone. For the rationale, see `docs/design/0037-internet-access.md`.
+//! behind once the last network has gone. For the rationale, see `docs/design/networks.md`.
 
 mod forwarding;
 mod rules;

@@ -1,5 +1,5 @@
 //! The change journal of a volume's file: for each chunk, the first backup snapshot that has its current content
-//! (`docs/design/0054-change-tracking.md`).
+//! (`docs/design/backups.md`).
 //!
 //! ```text
 //!   add bitmap B ── take snapshot S ── read bitmap A, and note its chunks under S ── remove A

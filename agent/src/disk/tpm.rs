@@ -1,4 +1,4 @@
-//! The TPM that belongs to a boot volume (`docs/design/0059-tpm.md`).
+//! The TPM that belongs to a boot volume (`docs/design/instances.md`).
 //!
 //! ```text
 //!   saved copy, with the volume ── check_out, before each start ──> working copy, in libvirt's directory

@@ -2,7 +2,7 @@
 //!
 //! openraft contacts a quorum for every round of reads. A leader can skip that if it forms a quorum alone or with the requesting
 //! replica: that replica's vote, sampled after the read began, proves that no other leader had been elected by then
-//! (`docs/design/0014`).
+//! (`docs/design/consensus.md`).
 
 use openraft::{
     ReadPolicy,

@@ -1,5 +1,5 @@
 //! The bugs that the simulator must find. Each is planted in production code, or in the simulated Postgres.
-//! `docs/design/0009-simulation.md` lists the location of each and the check that finds it.
+//! `docs/design/fault-testing.md` lists the location of each and the check that finds it.
 
 /// Bugs that are found within seconds, which `make soak PART=simulation` verifies. The names are those passed to `planted`.
 pub(super) const QUICK: [&str; 15] = [

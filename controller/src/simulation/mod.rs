@@ -3,7 +3,7 @@
 //!
 //! Simulated: the network, the disks below the log's files, Postgres below [`BatchStore`], agents, clients, clocks. Production code: all
 //! of `raft` including openraft (with seeded randomness), the log's files, the state machine, projection and queue, service,
-//! reconcilers, model. For the rationale and the remaining nondeterminism, see `docs/design/0009-simulation.md`.
+//! reconcilers, model. For the rationale and the remaining nondeterminism, see `docs/design/fault-testing.md`.
 //!
 //! `make sim SEEDS=n` runs fresh seeds. `REMPART_SIM_SEED=x` reruns a failing one; `REMPART_SIM_VERBOSE=1` prints its events.
 //!

@@ -1,4 +1,4 @@
-//! Garbage collection. The safety argument is in `docs/design/0025-backups-of-volumes.md`.
+//! Garbage collection. The safety argument is in `docs/design/backups.md`.
 //!
 //! In format 2, a chunk is deleted only if no present or future backup can refer to it, so a delete may arrive at any later time.
 //! Listings propose candidates and reveal additional backups; they never prove that a chunk is unused.

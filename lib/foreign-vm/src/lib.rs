@@ -1,4 +1,4 @@
-//! Parses what other hypervisors write about their virtual machines (`docs/design/0061-foreign-guests.md`).
+//! Parses what other hypervisors write about their virtual machines (`docs/design/import-and-export.md`).
 //!
 //! Invariants: all input is untrusted, so no parser panics, and its cost is linear in its input; a value that cannot be understood is
 //! refused or listed, never replaced by a guess.

@@ -1,4 +1,4 @@
-//! A client for the few calls with which an import reads a vCenter or ESXi server (`docs/design/0064-vsphere.md`).
+//! A client for the few calls with which an import reads a vCenter or ESXi server (`docs/design/import-and-export.md`).
 //!
 //! Invariants: no call changes a guest or a datastore; the password goes only to a server whose certificate is trusted, and the session
 //! only to that server; every response is untrusted, and limited in size and time.

@@ -2,7 +2,7 @@
 //! (`tests/src/history.rs`), and no acknowledged write may be lost.
 //!
 //! `REMPART_SEED` determines the faults, victims and requests, but not the timing. `CRASH_ROUNDS` is the number of faults; each kind
-//! occurs once in eight. `docs/design/0010-crash-harness.md` describes the harness's coverage and limits.
+//! occurs once in eight. `docs/design/fault-testing.md` describes the harness's coverage and limits.
 
 mod clients;
 mod faults;

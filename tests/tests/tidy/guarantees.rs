@@ -1,11 +1,14 @@
-//! Checks that each guarantee in the tables of `docs/reference/security.md` and `docs/internals/invariants.md` cites an existing test.
+//! Checks that each guarantee in the tables of the pages on security and invariants cites an existing test.
 
 use crate::Finding;
 use crate::tree::SourceTree;
 
 /// Each page with the header prefix of its tables of guarantees.
-const PAGES: &[(&str, &str)] =
-    &[("docs/reference/security.md", "| input "), ("docs/internals/invariants.md", "| never ")];
+const PAGES: &[(&str, &str)] = &[
+    ("docs/reference/security.md", "| input "),
+    ("docs/internals/protections.md", "| input "),
+    ("docs/internals/invariants.md", "| never "),
+];
 const WHY: &str = "every documented guarantee must be backed by an existing test";
 
 pub(crate) fn rule(tree: &SourceTree) -> Vec<Finding> {

@@ -1,9 +1,10 @@
-//! Checks that Markdown links, heading anchors and paths in code spans resolve.
+//! Checks that Markdown links, heading anchors and paths in code spans resolve, and that the manual's indexes are complete.
 
 use crate::Finding;
 use crate::tree::{SourceFile, SourceTree};
 
 const WHY: &str = "broken links mislead readers";
+const INDEXES: [&str; 2] = ["docs/README.md", "docs/SUMMARY.md"];
 
 pub(crate) fn rule(tree: &SourceTree) -> Vec<Finding> {
     let pages = || tree.files.iter().filter(|file| file.path.ends_with(".md"));
@@ -34,7 +35,28 @@ pub(crate) fn rule(tree: &SourceTree) -> Vec<Finding> {
             }
         }
     }
+    findings.extend(INDEXES.into_iter().flat_map(|index| unlisted_pages(tree, index)));
     findings
+}
+
+/// Returns a finding for each page of the manual that `index` does not link to.
+fn unlisted_pages(tree: &SourceTree, index: &str) -> Vec<Finding> {
+    let Some(page) = tree.files.iter().find(|file| file.path == index) else { return Vec::new() };
+    let listed: Vec<String> = links(&page.text).into_iter().map(|(_, link)| resolve(index, link)).collect();
+    let pages = tree
+        .below("docs/")
+        .filter(|file| file.path.ends_with(".md") && !INDEXES.contains(&file.path.as_str()));
+    let unlisted = pages.filter(|file| !listed.contains(&file.path));
+    unlisted
+        .map(|file| {
+            Finding::new(
+                index,
+                format!("lacks {}", file.path),
+                "readers find pages by the index",
+                "add a link",
+            )
+        })
+        .collect()
 }
 
 /// Returns whether `path` is a file or a non-empty directory.
@@ -129,4 +151,10 @@ fn broken_link_is_reported() {
     check("`[x](none.md)`\n```\n[x](none.md)\n```\n", 0);
     check("`docs/other.md`, `docs/a/`, `docs/a/x.svg::name`, `doc/none.md`, `docs/*.md`, `none`", 0);
     check("`docs/none.md`\n```\n`docs/none.md`\n```\n", 1);
+}
+
+#[test]
+fn a_page_that_the_index_lacks_is_found() {
+    let files = [("docs/README.md", "[a](using/a.md)"), ("docs/using/a.md", ""), ("docs/using/b.md", "")];
+    assert_eq!(rule(&SourceTree::from_files(&files)).len(), 1);
 }

@@ -12,7 +12,7 @@
 //! | `forbidden.rs` | registries, developers' paths, sleeps in tests, killing by name |
 //! | `manifests.rs` | shared lints and dependencies, workspace membership |
 //! | `migrations.rs` | names and numbers of migrations |
-//! | `guarantees.rs` | tests that `docs/reference/security.md` and `docs/internals/invariants.md` cite |
+//! | `guarantees.rs` | tests that the pages on security and invariants cite |
 //! | `phrases.rs` | text that released programs match, or that is stored |
 //! | `links.rs` | links in the documentation |
 //! | `web_console.rs` | constructs forbidden in the web console |

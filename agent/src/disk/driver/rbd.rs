@@ -1,4 +1,4 @@
-//! The driver for RBD images in Ceph (`docs/design/0034-ceph.md`).
+//! The driver for RBD images in Ceph (`docs/design/storage.md`).
 //!
 //! ```text
 //!   volume-UID              a raw image; if encrypted, with a LUKS header before the data

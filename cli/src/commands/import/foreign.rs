@@ -1,4 +1,4 @@
-//! Imports the guests of another hypervisor as instances (`docs/design/0061-foreign-guests.md`).
+//! Imports the guests of another hypervisor as instances (`docs/design/import-and-export.md`).
 //!
 //! The plan of every guest is printed, and checked by a dry run, before the first disk is read.
 

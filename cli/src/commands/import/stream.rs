@@ -1,4 +1,4 @@
-//! Streams disks into volumes on their hosts, and resumes at their checkpoints (`docs/design/0063-streamed-uploads.md`).
+//! Streams disks into volumes on their hosts, and resumes at their checkpoints (`docs/design/import-and-export.md`).
 //!
 //! ```text
 //!   BlockSource ──> BlockWriter ── parts of 64 MiB ──> POST .../blocks, and now and then a checkpoint

@@ -1,4 +1,4 @@
-//! The CD drives of an instance (`docs/design/0056-cd-drives.md`).
+//! The CD drives of an instance (`docs/design/instances.md`).
 //!
 //! Invariant: an instance refers to the file of its CD, as a volume does to that of its image. Deleting or refreshing the image
 //! therefore never affects a start, a migration or a failover.

@@ -1,4 +1,4 @@
-//! The hardware profile of an instance (`docs/design/0058-hardware-profiles.md`).
+//! The hardware profile of an instance (`docs/design/instances.md`).
 //!
 //! Invariants: the profile changes only if a request names another one, because a guest may lack the drivers for it; an instance never
 //! enters or leaves the profiles for Windows, because that would change its firmware.

@@ -1,4 +1,4 @@
-//! The rescue mode of an instance (`docs/design/0057-rescue-mode.md`).
+//! The rescue mode of an instance (`docs/design/instances.md`).
 //!
 //! Invariants: the spec, the extensions and the volumes never change, so backups and exports describe the instance without its
 //! rescue system; an instance that was stopped before its rescue does not boot its own system unasked.

@@ -1,4 +1,4 @@
-//! The SMBIOS UUID of an imported guest (`docs/design/0061-foreign-guests.md`).
+//! The SMBIOS UUID of an imported guest (`docs/design/import-and-export.md`).
 //!
 //! Invariant: it never changes, because licences may be bound to it. Tenants choose it, so it is not unique and identifies nothing.
 

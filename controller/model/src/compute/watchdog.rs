@@ -1,4 +1,4 @@
-//! The optional watchdog of an instance (`docs/design/0060-hardware-revisions.md`).
+//! The optional watchdog of an instance (`docs/design/instances.md`).
 
 use rempart_api::hardware::has_watchdog;
 

@@ -1,4 +1,4 @@
-//! Failover: fencing a failed host, so that its resources can move (`docs/design/0035-failover.md`).
+//! Failover: fencing a failed host, so that its resources can move (`docs/design/migration-and-failover.md`).
 //!
 //! ```text
 //!   in service

@@ -18,7 +18,7 @@
 //!   Finished <─────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! Invariants (`docs/design/0033-migration.md`):
+//! Invariants (`docs/design/migration-and-failover.md`):
 //!
 //! - Once the transfer has begun, only the source decides between handover and abort, and the log follows its decision. The target
 //!   decides instead only after the source has been fenced, because a fenced source can no longer write to the volumes.

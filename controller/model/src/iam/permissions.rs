@@ -2,7 +2,7 @@
 //!
 //! Invariants: access is denied unless an assignment or tenant ownership allows it, or the kind is readable by all members. There are
 //! no deny rules. Roles are compiled once ([`Permissions`]); a permission check reads the assignments of two subjects (the caller and
-//! `*`) and never a role's spec. See `docs/design/0006-roles.md` for the rationale.
+//! `*`) and never a role's spec. See `docs/design/trust.md` for the rationale.
 
 mod assigned;
 mod system;

@@ -1,4 +1,4 @@
-//! Provider networks, and the tenants' networks that are bridged to them (`docs/design/0062-provider-networks.md`).
+//! Provider networks, and the tenants' networks that are bridged to them (`docs/design/networks.md`).
 //!
 //! Invariants: a bridged network has a provider network, which has a grant for its tenant; every address of its NICs is within that
 //! grant, and has one holder among all tenants.

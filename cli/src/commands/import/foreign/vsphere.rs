@@ -1,4 +1,4 @@
-//! The guests of a vCenter or ESXi server as a source: connects to it, and chooses the guests (`docs/design/0064-vsphere.md`).
+//! The guests of a vCenter or ESXi server as a source: connects to it, and chooses the guests (`docs/design/import-and-export.md`).
 
 mod disk;
 mod listing;

@@ -1,7 +1,7 @@
 //! The lineage of backups of format 2: which chunks a backup may reuse, and which the garbage collector must keep.
 //!
 //! Invariant: the base of a backup that is being stored is itself stored and not deleted. The safety argument is in
-//! `docs/design/0025-backups-of-volumes.md`.
+//! `docs/design/backups.md`.
 
 use rempart_api::{Timestamp, Urn};
 use uuid::Uuid;

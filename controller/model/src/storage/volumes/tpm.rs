@@ -1,4 +1,4 @@
-//! The TPM that belongs to a boot volume (`docs/design/0059-tpm.md`). Hosts keep its state; the model knows only that it exists.
+//! The TPM that belongs to a boot volume (`docs/design/instances.md`). Hosts keep its state; the model knows only that it exists.
 //!
 //! Invariants: a volume inherits the TPM of its snapshot or backup unless its request declines that; an imported state is stored only
 //! sealed, is never shown, and is dropped once a host has it.

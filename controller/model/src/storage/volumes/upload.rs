@@ -1,4 +1,4 @@
-//! Uploads that stream into a volume on its host (`docs/design/0063-streamed-uploads.md`). The data never passes through the log.
+//! Uploads that stream into a volume on its host (`docs/design/import-and-export.md`). The data never passes through the log.
 //!
 //! ```text
 //!   receiving ── checkpoint at the volume's size ──> verifying ── the host's report ──> complete
