@@ -18,6 +18,7 @@ use rempart_api::{Kind, Phase, Timestamp};
 use crate::core::object::{Detail, HostDetail, Object};
 use crate::core::state::State;
 use crate::core::state::restore::{EPOCHS_PER_INCARNATION, LocationConflict, RestoreState, base};
+use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 use crate::storage::backups::targets::invalidate;
 use crate::storage::object_storage::distrust_account;
@@ -41,8 +42,6 @@ impl State {
         let mut core = self.core.clone();
         core.incarnation = incarnation;
         core.clock = core.clock.max(from.restored_at);
-        // The program that restores is the cluster's only member.
-        core.version = core.version.max(ClusterVersion::NEWEST);
         // The old members are gone. `first_replica_id` excludes them all, including those that joined after the backup.
         core.replicas = Arc::default();
         // Every backup target gets a backup of the new incarnation as soon as it resumes.
@@ -61,12 +60,11 @@ impl State {
         };
         let answers = self.answers().map(|(id, index, recorded)| (id, index, recorded.clone()));
         let mut state = State::load(core, self.applied_index, self.objects().map(raise), answers);
-        state.allocate_vnis(|state, network| state.insert(Arc::new(network)));
-        if self.core.version < ClusterVersion::WITH_DEFAULT_SKUS {
-            state.record_legacy_default_skus();
-        }
-        state.resume_metering(taken_at);
-        state
+        state.note_unobserved_since(taken_at);
+        // The program that restores is the cluster's only member, so no other controller holds the version back.
+        let mut tx = Tx::new(state, self.applied_index, clock, "system".to_owned());
+        tx.raise_version(ClusterVersion::NEWEST);
+        tx.state
     }
 
     /// Returns the conditions that keep the cluster read-only, ignoring the hosts in `without`; `None` if it is writable.

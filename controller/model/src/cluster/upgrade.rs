@@ -1,7 +1,5 @@
 //! The cluster version goes up, one at a time; see `core/version.rs`.
 
-use std::sync::Arc;
-
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::{Command, UpgradeCommand};
 use crate::core::refusal::Refusal;
@@ -21,28 +19,24 @@ impl Tx {
                 command.version
             )));
         }
-        self.state.core.version = command.version;
-        if command.version == ClusterVersion::WITH_NETWORKS {
-            let mut changed = Vec::new();
-            self.state.clone().allocate_vnis(|state, object| {
-                state.insert(Arc::new(object.clone()));
-                changed.push(object);
-            });
-            changed.into_iter().for_each(|object| _ = self.write(object));
-        }
-        if command.version == ClusterVersion::WITH_DEFAULT_SKUS {
-            self.state.record_legacy_default_skus();
-        }
-        if command.version == ClusterVersion::WITH_OWNER_UIDS {
-            self.record_network_parts();
-        }
-        if command.version == ClusterVersion::WITH_METERING {
-            self.begin_metering();
-        }
-        if command.version == ClusterVersion::WITH_REVOKED_GRANTS {
-            self.revoke_leftover_grants();
-        }
+        self.raise_version(command.version);
         Ok(Answer::Done)
+    }
+
+    /// Raises the cluster version to `target`, and migrates the state at each version on the way. An upgrade, the founding of a
+    /// cluster and the restore of a backup all use this list.
+    pub(crate) fn raise_version(&mut self, target: ClusterVersion) {
+        while self.state.core.version < target {
+            self.state.core.version = self.state.core.version.next();
+            match self.state.core.version {
+                ClusterVersion::WITH_NETWORKS => self.allocate_vnis(),
+                ClusterVersion::WITH_DEFAULT_SKUS => self.state.record_legacy_default_skus(),
+                ClusterVersion::WITH_OWNER_UIDS => self.record_network_parts(),
+                ClusterVersion::WITH_METERING => self.begin_metering(),
+                ClusterVersion::WITH_REVOKED_GRANTS => self.revoke_leftover_grants(),
+                _ => {}
+            }
+        }
     }
 
     /// Refuses a command that needs a higher cluster version, whichever controller proposed it.

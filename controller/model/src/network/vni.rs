@@ -6,6 +6,7 @@ use crate::core::object::{Detail, Object};
 use crate::core::refusal::Refusal;
 use crate::core::state::State;
 use crate::core::state::claims::{ClaimSpace, effective_cidrs};
+use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 
 /// First VNI that is allocated. Lower ones are left for the operator's other uses.
@@ -37,15 +38,17 @@ impl State {
             ))
         })
     }
+}
 
-    /// Allocates VNIs, one at a time, to networks that predate cluster version 3.
-    pub(crate) fn allocate_vnis(&mut self, mut write: impl FnMut(&mut State, Object)) {
-        let networks: Vec<_> = self.of_kind(Kind::Network).cloned().collect();
+impl Tx {
+    /// Allocates VNIs to the networks that predate cluster version 3.
+    pub(crate) fn allocate_vnis(&mut self) {
+        let networks: Vec<_> = self.state.of_kind(Kind::Network).cloned().collect();
         for network in networks {
             let mut blocks = effective_cidrs(&network.spec, &network.detail);
-            if let (None, Ok(vni)) = (blocks.vni, self.vni_of(&network)) {
+            if let (None, Ok(vni)) = (blocks.vni, self.state.vni_of(&network)) {
                 blocks.vni = vni;
-                write(self, Object { detail: Detail::Blocks(Box::new(blocks)), ..(*network).clone() });
+                self.write(Object { detail: Detail::Blocks(Box::new(blocks)), ..(*network).clone() });
             }
         }
     }

@@ -125,31 +125,23 @@ impl State {
         }
     }
 
-    /// Meters a restored state, whose backup was taken at `taken_at`. A backup without usage records is metered from now on.
-    pub(crate) fn resume_metering(&mut self, taken_at: Timestamp) {
+    /// Records that the usage between a backup, taken at `taken_at`, and its restore is unknown.
+    pub(crate) fn note_unobserved_since(&mut self, taken_at: Timestamp) {
         let now = self.core.clock;
         if let Some(period) = &mut self.core.metered {
-            return Arc::make_mut(period).unobserved.push((taken_at.min(now), now));
+            Arc::make_mut(period).unobserved.push((taken_at.min(now), now));
         }
-        for mut object in self.begin_metering(now) {
-            self.update_interval(&mut object, None, now);
-            self.insert(Arc::new(object));
-        }
-    }
-
-    /// Turns metering on, and returns the billable resources, which still lack their intervals.
-    fn begin_metering(&mut self, now: Timestamp) -> Vec<Object> {
-        self.core.metered = Some(Arc::new(MeteredPeriod { since: now, ..MeteredPeriod::default() }));
-        let billable = self.objects().filter(|object| self.measure(object).is_some());
-        billable.map(|object| (**object).clone()).collect()
     }
 }
 
 impl Tx {
     /// Turns metering on, and opens an interval for each billable resource.
     pub(crate) fn begin_metering(&mut self) {
-        for object in self.state.begin_metering(self.now) {
-            self.write(object);
+        self.state.core.metered =
+            Some(Arc::new(MeteredPeriod { since: self.now, ..MeteredPeriod::default() }));
+        let state = self.state.clone();
+        for object in state.objects().filter(|object| state.measure(object).is_some()) {
+            self.write((**object).clone());
         }
     }
 }
