@@ -19,8 +19,7 @@ use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use rempart_api::Timestamp;
 use rempart_model::{
-    ClusterVersion, Command, IssuedCertificate, NO_AUTHORITY, NetworkCommand, Object, OrderChallenges,
-    renewal_time,
+    Command, IssuedCertificate, NO_AUTHORITY, NetworkCommand, Object, OrderChallenges, renewal_time,
 };
 use uuid::Uuid;
 
@@ -125,13 +124,12 @@ impl CertificateOrders {
         limits: &mut OrderLimits,
     ) -> NetworkCommand {
         let requested = session.requested_delay();
-        let can_defer = self.replica.state().core().version >= ClusterVersion::WITH_SHARED_ACME_ACCOUNT;
         if requested.is_for_all {
             limits.pause_until(Instant::now() + requested.duration.min(MAX_COMMON_PAUSE));
         }
         let failed: &[String] = if let OrderError::NotValidated { all, .. } = error { all } else { &[] };
         match limits.count_failures(&certificate.urn, failed, Instant::now()).max(requested.duration) {
-            delay if can_defer && !delay.is_zero() => {
+            delay if !delay.is_zero() => {
                 NetworkCommand::OrderDeferred(certificate.uid, error.to_string(), after(delay))
             }
             _ => NetworkCommand::OrderFailed(certificate.uid, error.to_string()),

@@ -193,7 +193,7 @@ pub struct RunArgs {
         value_parser = value::number::<u64>(1..=86_400)
     )]
     pub compare_seconds: u64,
-    /// Highest cluster version to upgrade to; by default, the highest that all controllers support.
+    /// Highest cluster version to upgrade to; by default, the highest that all controllers support. Below 6, only `rempart cluster` works.
     #[arg(long, env = "REMPART_CLUSTER_VERSION_LIMIT", value_parser = cluster_version)]
     pub cluster_version_limit: Option<ClusterVersion>,
     /// Lifetime of console tokens, in seconds.
@@ -410,7 +410,7 @@ impl RunArgs {
 
 fn cluster_version(text: &str) -> Result<ClusterVersion, String> {
     let known =
-        || format!("must be a number between {} and {}", ClusterVersion::OLDEST, ClusterVersion::NEWEST);
+        || format!("must be a number between {} and {}", ClusterVersion::FIRST, ClusterVersion::NEWEST);
     let version = text.parse().map(ClusterVersion).map_err(|_| known())?;
     version.check_known().map(|()| version).map_err(|_| known())
 }

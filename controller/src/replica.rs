@@ -62,6 +62,15 @@ impl Replica {
         self.state.clone()
     }
 
+    /// Runs `work` once the cluster has reached a version that this release serves. The version never falls.
+    pub async fn once_served<T>(self, work: impl Future<Output = T>) -> T {
+        if self.watch().wait_for(|state| state.is_served()).await.is_err() {
+            // Nothing is published any more: this replica is stopping.
+            std::future::pending::<()>().await;
+        }
+        work.await
+    }
+
     /// Returns the changes after log index `after` and up to `upto`, limited to about `most` resources; `None` if they are no longer
     /// retained. `upto` must come from a State that was read earlier.
     pub fn changed(

@@ -7,7 +7,7 @@
 //!
 //! A host's worker handles one backup at a time, so its next request releases its previous task for reassignment. Assignments are
 //! kept only in memory here; a new leader may assign a task twice. Format 2 is safe under any overlap of tasks
-//! (`docs/design/0025-backups-of-volumes.md`).
+//! (`docs/design/backups.md`).
 //!
 //! Invariants: a host gets a volume's private key only to restore it; keys and credentials go only to hosts.
 
@@ -330,7 +330,7 @@ impl BackupsRpc for BackupDispatcher {
         let report = request.into_inner();
         let backup = uid(&report.backup_uid)?;
         let state = self.0.replica.state();
-        let event = events::event(&self.0.sealer, state.core().version, report.event)?;
+        let event = events::event(&self.0.sealer, report.event)?;
         if matches!(&event, BackupEvent::Found(found) if !is_forgotten(&state, found)) {
             return Ok(Response::new(wire::ReportResponse {}));
         }

@@ -1,7 +1,7 @@
 //! Creating, reading, updating and deleting a resource.
 //!
 //! Invariants: a create never overwrites an existing resource; a created resource is returned to Terraform even if a later step
-//! fails; a wait that ends early undoes nothing. A state owns a resource by name and creation time: design record 0030.
+//! fails; a wait that ends early undoes nothing. A state owns a resource by name and creation time.
 
 mod delete;
 mod update;

@@ -5,7 +5,6 @@ use rempart_api::client::{Client, ClientError, Deleted, Page};
 use rempart_api::region::RegionSpec;
 use rempart_api::workspace::WorkspaceStatus;
 use rempart_api::{Kind, ProblemType, ResourceView, Scope, Urn};
-use rempart_model::ClusterVersion;
 use rempart_tests::Cluster;
 use serde_json::{Value, json};
 
@@ -47,7 +46,6 @@ fn refused<T: std::fmt::Debug>(answer: Result<T, ClientError>) -> (u16, ProblemT
 #[tokio::test]
 async fn api_behaves_as_seca_clients_expect() {
     let fixture = fixture().await;
-    fixture.cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
     check_types_and_values(&fixture.alice).await;
     check_permissions_precede_validation(&fixture).await;
     check_shared_tenant_alias(&fixture).await;

@@ -3,7 +3,6 @@
 //! The tests with a released program are skipped unless `scripts/released` has provided it. The others limit the
 //! current program to an earlier cluster version.
 
-mod clients;
 mod omissions;
 mod rewrites;
 
@@ -13,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rempart_api::client::Client;
 use rempart_api::cluster::{Replica, ReplicaRole};
-use rempart_api::{Kind, Urn};
+use rempart_api::{ErrorCode, Kind, Urn};
 use rempart_model::ClusterVersion;
 use rempart_tests::{Cluster, Lab, Layout, WAIT_TIMEOUT, released_programs, until_accepted, until_some};
 use serde_json::json;
@@ -138,8 +137,7 @@ async fn wait_for_voters(operator: &Client, ids: &[u64]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mixed_releases_coexist_until_all_are_upgraded() {
-    // Low enough that a call of a later version has to be refused meanwhile.
-    let limit = (ClusterVersion::WITH_CREATE.0 - 1).to_string();
+    let limit = ClusterVersion::OLDEST_SERVED.to_string();
     upgrade(None, &[("REMPART_CLUSTER_VERSION_LIMIT", &limit)]).await;
 }
 
@@ -148,8 +146,8 @@ async fn an_older_controller_does_not_vote_until_it_is_upgraded() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let layout = Layout::with_spares(&dir.path().join("c"), 1, 1).expect("ports");
     let mut cluster = Cluster::start_layout(layout, &[]).await.expect("a cluster");
-    cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
     let operator = client(&cluster, 1, "operator");
+    assert_eq!(version(&operator).await, ClusterVersion::NEWEST.0, "a new cluster needs no upgrade");
     cluster.environment.push(("REMPART_CLUSTER_VERSION_LIMIT", (ClusterVersion::NEWEST.0 - 1).to_string()));
     cluster.start_controller(2).expect("it starts");
     operator.join_replica(2, &cluster.layout.internal_address(2)).await.expect("accepted");
@@ -175,13 +173,37 @@ async fn an_older_controller_does_not_vote_until_it_is_upgraded() {
     wait_for_voters(&operator, &[1, 2]).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_below_the_served_version_only_manages_its_controllers() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let layout = Layout::new(&dir.path().join("c"), 1).expect("ports");
+    let limit = (ClusterVersion::OLDEST_SERVED.0 - 1).to_string();
+    let environment = vec![("REMPART_CLUSTER_VERSION_LIMIT", limit)];
+    let mut cluster = Cluster { layout, controllers: Vec::new(), environment };
+    cluster.start_controller(1).expect("it starts");
+    cluster.wait_for_version(ClusterVersion::OLDEST_SERVED.0 - 1).await;
+
+    let operator = cluster.client(1, "operator").expect("a client");
+    let tenant = Urn::global(Kind::Tenant, "acme");
+    let body = json!({ "spec": { "owners": ["alice"] } });
+    let refusals = [operator.get(&tenant).await.err(), operator.put(&tenant, &body).await.err()];
+    for refusal in refusals.map(|refusal| refusal.expect("refused")) {
+        assert_eq!(refusal.status(), Some(503));
+        assert!(refusal.to_string().contains("is being upgraded"), "{refusal}");
+    }
+    let readiness = reqwest::get(format!("{}/readyz", cluster.layout.url(1))).await.expect("a response");
+    assert_eq!(readiness.status(), 503);
+
+    cluster.environment.clear();
+    restart_upgraded(&mut cluster, 1).await;
+    operator.put(&tenant, &body).await.expect("accepted");
+}
+
 /// From controllers of `program`, or today's, started with `limit`, to today's without.
 async fn upgrade(program: Option<PathBuf>, limit: &[(&'static str, &str)]) {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut settings = vec![("REMPART_SNAPSHOT_AFTER_MIB", "1")];
-    settings.extend(limit);
     let layout = Layout { program, ..Layout::new(&dir.path().join("c"), 3).expect("ports") };
-    let mut cluster = Cluster::start_layout(layout, &settings).await.expect("a cluster");
+    let mut cluster = Cluster::start_layout(layout, limit).await.expect("a cluster");
     let operator = client(&cluster, 1, "operator");
     let tenant = json!({ "spec": { "owners": ["alice"] } });
     operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");
@@ -196,10 +218,16 @@ async fn upgrade(program: Option<PathBuf>, limit: &[(&'static str, &str)]) {
     for id in 1..=3 {
         assert_eq!(version(&operator).await, old, "{} of 3 are new", id - 1);
         restart_upgraded(&mut cluster, id).await;
-        if id < 3 && old < ClusterVersion::WITH_CREATE.0 {
-            // An older leader would take this for a PUT that replaces.
-            let early = client(&cluster, id, "alice").create(&workspace("early"), &json!({})).await;
-            assert!(early.is_err(), "controller {id} forwarded a request that its leader may not support");
+        if id < 3 {
+            // A leader of the last release would drop the field.
+            let schedule = Urn::in_workspace(Kind::BackupSchedule, "acme", "w0", "early");
+            let body = json!({ "spec": { "allInstances": true, "allVolumes": true } });
+            let early = client(&cluster, id, "alice").put(&schedule, &body).await;
+            assert_eq!(
+                early.expect_err("refused").code(),
+                Some(ErrorCode::ClusterVersion),
+                "controller {id}"
+            );
         }
     }
     until_some("the cluster to be at the new version", WAIT_TIMEOUT, || async {
@@ -207,6 +235,17 @@ async fn upgrade(program: Option<PathBuf>, limit: &[(&'static str, &str)]) {
         if now == ClusterVersion::NEWEST.0 { Ok(()) } else { Err(now.to_string()) }
     })
     .await;
+    for id in 1..=3 {
+        until_some(
+            &format!("controller {id} to purge the entries of the old version"),
+            WAIT_TIMEOUT,
+            || async {
+                let log = cluster.controllers.iter().find(|one| one.id == id).expect("it runs").daemon.log();
+                if log.contains("purging the log") { Ok(()) } else { Err(log) }
+            },
+        )
+        .await;
+    }
     // The new version's features are now active.
     until_some("all controllers to have compared", WAIT_TIMEOUT, || async {
         let list = operator.replicas().await.map_err(|error| error.to_string())?;

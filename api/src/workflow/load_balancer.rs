@@ -86,20 +86,6 @@ pub struct ConfigureBalancer {
     pub admit: Option<bool>,
 }
 
-impl ConfigureBalancer {
-    /// Returns the first cluster version that knows all fields of this request.
-    pub fn since(&self) -> u32 {
-        let (host, tls) = self.health_check.as_ref().map_or((&None, None), |check| (&check.host, check.tls));
-        let has_text = [&self.route, &self.tls_server_name, &self.tls_ca_certificate, host]
-            .into_iter()
-            .any(Option::is_some);
-        let has_switch =
-            [self.least_connections, self.http2, self.tls, self.admit, tls].iter().any(Option::is_some);
-        let edits_routes = self.add_route || self.target_port.is_some() || !self.remove_routes.is_empty();
-        if has_text || has_switch || edits_routes { 6 } else { 5 }
-    }
-}
-
 /// A port of a balancer, and the port of its members.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn a_put_is_described_by_its_effects_from_version_5() {
-        let mut world = World::with_active_instance();
+        let mut world = World::at(1).with_active_instance();
         assert!(put(&mut world, &volume("early"), volume_spec(1)).is_empty());
         world.upgrade(5);
         assert_eq!(put(&mut world, &volume("photos"), volume_spec(1)), ["create"]);

@@ -10,6 +10,7 @@ pub(crate) mod specs;
 #[path = "../tests/random/transcript.rs"]
 mod transcript;
 mod workflows;
+mod worlds;
 
 use rempart_api::action::InstanceAction;
 use rempart_api::fleet::HostReport;
@@ -71,70 +72,6 @@ impl World {
         }
     }
 
-    /// A founded region `eu-1` with zones `a` and `b`, the shared catalogue, tenant `t1` with workspace `w1`, no host.
-    pub(crate) fn hostless() -> World {
-        let mut world = World::blank();
-        let shared = world.put_command(&Urn::global(Kind::Tenant, "public"), json!({"owners": ["operator"]}));
-        let founding = FoundCommand { catalogue: vec![shared], ..founding("eu-1", &["a", "b"]) };
-        world.done(Command::Found(founding));
-        world.created(&Urn::in_tenant(Kind::InstanceSku, "public", "seca.dxs"), json!({"vCPU": 1, "ram": 1}));
-        world.created(
-            &Urn::in_tenant(Kind::StorageSku, "public", "rd100"),
-            json!({"iops": 100, "minVolumeSize": 1, "type": "local-durable"}),
-        );
-        world.created(
-            &Urn::in_tenant(Kind::NetworkSku, "public", "n1k"),
-            json!({"bandwidth": 1000, "packets": 10_000}),
-        );
-        world.created(&Urn::global(Kind::Tenant, "t1"), json!({"owners": ["alice"]}));
-        world.created(&workspace("w1"), json!({}));
-        world
-    }
-
-    /// Like `hostless`, with host `h1` in zone `a`.
-    pub(crate) fn new() -> World {
-        let mut world = World::hostless();
-        world.join("h1", "a", host_report());
-        world
-    }
-
-    /// Like `new`, with volume `boot` and instance `vm` placed on `h1`, which has not reported yet.
-    pub(crate) fn with_instance() -> World {
-        let mut world = World::new();
-        world.created(&volume("boot"), volume_spec(1));
-        world.created(&instance("vm"), instance_spec("boot"));
-        world
-    }
-
-    /// Like `with_instance`, after the host's first report.
-    pub(crate) fn with_active_instance() -> World {
-        let mut world = World::with_instance();
-        world.report("h1");
-        assert_eq!(world.history(&instance("vm")), "active creating pending");
-        world
-    }
-
-    /// Like `with_active_instance`, with the guest running.
-    pub(crate) fn with_running_instance() -> World {
-        let mut world = World::with_active_instance();
-        world.start(&instance("vm")).unwrap();
-        world.report("h1");
-        assert_eq!(world.power_state(&instance("vm")), "on");
-        world
-    }
-
-    /// No host; network `net` (10.0.0.0/16, fd00::/56) with route table `rt` and subnet `s` (10.0.1.0/29, fd00::/64) in
-    /// zone `a`.
-    pub(crate) fn with_subnet() -> World {
-        let mut world = World::hostless();
-        let cidr = json!({"ipv4": "10.0.0.0/16", "ipv6": "fd00::/56"});
-        world.created(&network("net"), json!({"cidr": cidr, "skuRef": "n1k"}));
-        world.created(&in_net(Kind::RouteTable, "rt"), routes_to("instances/later"));
-        let cidr = json!({"ipv4": "10.0.1.0/29", "ipv6": "fd00::/64"});
-        world.created(&in_net(Kind::Subnet, "s"), subnet_spec(cidr));
-        world
-    }
-
     /// Gives all further entries the time `unix_ms`.
     pub(crate) fn stop_clock_at(&mut self, unix_ms: i64) {
         (self.clock, self.pace_ms) = (unix_ms, 0);
@@ -192,6 +129,7 @@ impl World {
 
     /// Raises the cluster version, one by one.
     pub(crate) fn upgrade(&mut self, version: u32) {
+        assert!(version >= self.state.core().version.0, "begin with World::at");
         for version in self.state.core().version.0 + 1..=version {
             self.done(Command::Upgrade(UpgradeCommand { version: ClusterVersion(version) }));
         }

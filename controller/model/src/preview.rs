@@ -106,8 +106,6 @@ fn with_warnings(state: &State, source: &str, moves: Vec<PlannedMove>, ids: &mut
              and cannot migrate local volumes live under AppArmor. Upgrade it first, which does not interrupt its guests."
         ))
     };
-    let is_known = state.core.version >= crate::core::version::ClusterVersion::WITH_SAFE_DRAINS;
-    let warnings =
-        hosts.into_iter().filter(|host| is_known && !state.runs_preflight(host)).map(warning).collect();
+    let warnings = hosts.into_iter().filter(|host| !state.runs_preflight(host)).map(warning).collect();
     MovePreview { moves, warnings }
 }

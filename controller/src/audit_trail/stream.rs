@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use rempart_api::Timestamp;
 use rempart_api::audit::tree::AuditStream;
-use rempart_model::{AuditCommand, ClusterVersion, CoreState};
+use rempart_model::{AuditCommand, CoreState};
 use reqwest::Url;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -178,9 +178,6 @@ impl AuditTrail {
         read_before: &mut u64,
     ) -> Result<Duration, ServiceError> {
         let (state, last) = (replica.state(), self.flushed.borrow().unwrap_or_default());
-        if state.core().version < ClusterVersion::WITH_AUDIT_TREE {
-            return Ok(POLL_INTERVAL);
-        }
         let (recorded, mut pause) = (&state.core().audit.stream, POLL_INTERVAL);
         let mut stream = AuditStream {
             server: server.map(|server| server.url.to_string()),

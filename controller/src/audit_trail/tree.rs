@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rempart_api::audit::tree::{AuditCheckpoint, CompactTree, LeafPage, TreeItem, TreeStatus};
-use rempart_model::{AuditCommand, ClusterVersion, Object, State};
+use rempart_model::{AuditCommand, Object, State};
 use rempart_transparency_log::{Hash, Signer, Tree};
 
 use super::{AuditTrail, StoredOutcome, leaf};
@@ -58,7 +58,6 @@ impl AuditTrail {
 
     /// Returns the last log index of `state`, once Postgres has it.
     async fn last_index(&self, state: &State) -> Result<u64, ServiceError> {
-        state.check_version(ClusterVersion::WITH_AUDIT_TREE)?;
         let index = state.applied_index();
         if self.catch_up(index).await { Ok(index) } else { Err(ServiceError::Fault(Fault::store_stalled())) }
     }
@@ -99,7 +98,7 @@ impl AuditTree {
     /// Makes sure that a checkpoint covers all entries of `state`.
     ///
     /// # Errors
-    /// A cluster before version 6, or a control plane fault.
+    /// A control plane fault.
     pub async fn sign(&self, mut state: Arc<State>) -> Result<(), ServiceError> {
         let last = self.trail.last_index(&state).await?;
         while let Some(command) = self.next_checkpoint(&state, last).await? {
@@ -149,7 +148,7 @@ impl AuditTree {
     /// Returns the newest checkpoint, and the earliest point from log index `from` on at which a verification can begin.
     ///
     /// # Errors
-    /// A cluster before version 6, or a control plane fault.
+    /// A control plane fault.
     pub async fn status(
         &self,
         state: &State,
@@ -183,7 +182,7 @@ impl AuditTree {
     /// Returns the entries from log index `from` on. For a `tenant`, those of others are only hashes.
     ///
     /// # Errors
-    /// A cluster before version 6, or a control plane fault.
+    /// A control plane fault.
     pub async fn leaves(
         &self,
         state: &State,

@@ -62,7 +62,13 @@ impl Fixture {
             actor: "system".into(),
             trace: None,
             time: now(),
-            command: Command::Found(FoundCommand { cluster_id, region, zones, catalogue: Vec::new() }),
+            command: Command::Found(FoundCommand {
+                cluster_id,
+                region,
+                zones,
+                catalogue: Vec::new(),
+                version: Some(rempart_model::ClusterVersion::NEWEST),
+            }),
         };
         state.apply(3, &envelope).outcome.unwrap();
         state

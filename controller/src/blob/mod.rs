@@ -30,7 +30,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rempart_api::storage::{BlobFormat, BlobSpec};
-use rempart_model::{ClusterVersion, State, StoredModel};
+use rempart_model::{State, StoredModel};
 use rempart_proto::blob::v1::blobs_server::BlobsServer;
 use tokio::time::Instant;
 
@@ -233,17 +233,14 @@ impl Blobs {
         incoming: IncomingBlob,
         license: String,
     ) -> Result<StoredModel, BlobError> {
-        let mut stored = incoming.finish_model(license).await?;
+        let stored = incoming.finish_model(license).await?;
         self.replicate(&stored.content).await?;
-        if !self.records_header_analysis() {
-            (stored.footprint, stored.file.reranker) = (None, false);
-        }
         Ok(stored)
     }
 
-    /// Completes a model that was stored before cluster version 6; `None` before that version, and if this replica lacks the file.
+    /// Completes a model that was stored before cluster version 6; `None` if this replica lacks the file.
     pub(crate) async fn analyse_model(&self, stored: &StoredModel) -> Option<StoredModel> {
-        let name = BlobName::of(&stored.content).filter(|_| self.records_header_analysis())?;
+        let name = BlobName::of(&stored.content)?;
         let (store, mut stored) = (self.inner.store.clone(), stored.clone());
         let read = move || {
             let (file, footprint) = gguf::read(store.read(name).ok()?, stored.content.size_bytes).ok()?;
@@ -252,10 +249,6 @@ impl Blobs {
             Some(stored)
         };
         tokio::task::spawn_blocking(read).await.ok()?
-    }
-
-    fn records_header_analysis(&self) -> bool {
-        self.inner.replica.state().core().version >= ClusterVersion::WITH_ENDPOINT_ROLLOUTS
     }
 
     /// Starts receiving a disk whose SHA-256 is not known. The caller must verify the data before it finishes the transfer.

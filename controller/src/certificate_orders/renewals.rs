@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use rempart_api::{Kind, Timestamp};
-use rempart_model::{ClusterVersion, NetworkCommand, Object};
+use rempart_model::{NetworkCommand, Object};
 use uuid::Uuid;
 
 use super::{AcmeClient, CertificateOrders, PAUSE};
@@ -25,8 +25,7 @@ impl CertificateOrders {
             asked.retain(|_, again| *again > Instant::now());
             let due = {
                 let state = self.replica.state();
-                let can_record = state.core().version >= ClusterVersion::WITH_SHARED_ACME_ACCOUNT
-                    && state.read_only().is_none();
+                let can_record = state.read_only().is_none();
                 let issued = state
                     .of_kind(Kind::Certificate)
                     .filter(|one| can_record && one.issued_certificate().is_some());

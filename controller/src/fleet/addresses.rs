@@ -6,8 +6,8 @@ use std::net::{IpAddr, SocketAddr};
 use rempart_api::fleet_network::CheckFailure;
 use rempart_api::{Kind, Timestamp, Urn};
 use rempart_model::{
-    CheckResult, ClusterVersion, Command, HostAddressesCommand, HostUplink, NetworkCommand, ProviderLink,
-    ProviderLinkReport, is_public,
+    CheckResult, Command, HostAddressesCommand, HostUplink, NetworkCommand, ProviderLink, ProviderLinkReport,
+    is_public,
 };
 use rempart_proto::agent::v1::{self as proto, Hello, HostSurvey, PublicAddresses};
 use tonic::Status;
@@ -32,11 +32,11 @@ impl ReportedAddresses {
     pub(super) fn from_hello(hello: &Hello) -> Result<Self, Status> {
         let underlay = hello.underlay.clone().unwrap_or_default();
         let own = parse(&underlay.own_addresses)?;
-        // An agent of an earlier release, or one without a provider interface, will not report public addresses.
+        // An agent without a provider interface will not report public addresses.
         let public = own.is_empty().then(BTreeSet::new);
         let reserved = parse(&underlay.reserved_addresses)?;
         let migration_address: Option<SocketAddr> = underlay.migration_address.parse().ok();
-        // An agent without a data plane, or of an earlier release, sends no survey, so the recorded one no longer holds.
+        // An agent without a data plane sends no survey, so the recorded one no longer holds.
         let uplink = migration_address.is_none().then(HostUplink::default);
         Ok(Self {
             provider: HostAddressesCommand { host: hello.host.clone(), own, reserved, public },
@@ -70,10 +70,10 @@ impl ReportedAddresses {
         Ok(())
     }
 
-    /// Proposes the addresses if the state lacks them and the cluster version allows it.
+    /// Proposes the addresses if the state lacks them.
     pub(super) async fn record(&self, session: &SessionGuard) -> Result<(), Status> {
         let state = session.fleet.inner.replica.state();
-        // An agent may still report on provider networks that a restored control plane does not have, or cannot store yet.
+        // An agent may still report on provider networks that a restored control plane does not have.
         let known = |mut uplink: HostUplink| {
             uplink
                 .provider_links
@@ -81,7 +81,6 @@ impl ReportedAddresses {
             uplink
         };
         if let Some(uplink) = self.uplink.clone().map(known)
-            && state.core().version >= ClusterVersion::WITH_NETWORK_POLICY
             && !state.knows_uplink(&session.host, &uplink)
         {
             session
@@ -98,8 +97,7 @@ impl ReportedAddresses {
                 ))))
                 .await?;
         }
-        if state.core().version < ClusterVersion::WITH_HOST_ADDRESSES || state.knows_addresses(&self.provider)
-        {
+        if state.knows_addresses(&self.provider) {
             return Ok(());
         }
         session.commit(Command::HostAddresses(Box::new(self.provider.clone()))).await

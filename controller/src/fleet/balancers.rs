@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_model::{
-    CheckKey, ClusterVersion, Command, DesiredBackend, DesiredBalancer, DesiredFront, DesiredFrontend,
-    DesiredRoute, HealthResult, HealthResults, MemberTls, NetworkCommand, OrderChallenges, ProxyState,
+    CheckKey, Command, DesiredBackend, DesiredBalancer, DesiredFront, DesiredFrontend, DesiredRoute,
+    HealthResult, HealthResults, MemberTls, NetworkCommand, OrderChallenges, ProxyState,
 };
 use rempart_proto::agent::v1 as proto;
 use tonic::Status;
@@ -173,9 +173,7 @@ impl ReportedHealth {
         let confirmed = &session.fleet.inner.acme_tokens;
         confirmed.lock().insert(session.host.clone(), self.acme_tokens.clone());
         let state = session.fleet.inner.replica.state();
-        let Some(report) =
-            self.nics.as_ref().filter(|_| state.core().version >= ClusterVersion::WITH_LOAD_BALANCERS)
-        else {
+        let Some(report) = self.nics.as_ref() else {
             return Ok(());
         };
         // A restored cluster takes no writes until it resumes.

@@ -2,8 +2,8 @@
 
 use rempart_api::migration::MigrationSupport;
 use rempart_model::{
-    ClusterVersion, DesiredMigration, InventoryKind, MigrationEvent, MigrationMember, MigrationOrder,
-    MigrationReport, MigrationTraits, State,
+    DesiredMigration, InventoryKind, MigrationEvent, MigrationMember, MigrationOrder, MigrationReport,
+    MigrationTraits, State,
 };
 use rempart_proto::agent::v1 as proto;
 use tonic::Status;
@@ -70,11 +70,8 @@ pub(super) fn support(own: proto::MigrationSupport) -> MigrationSupport {
     MigrationSupport { max_parallel: own.max_parallel.max(1), receives: own.receives }
 }
 
-/// Returns the facts in a Hello that migrations need, if the cluster version can store them.
-pub(super) fn traits(state: &State, hello: &proto::Hello) -> MigrationTraits {
-    if state.core().version < ClusterVersion::WITH_SAFE_DRAINS {
-        return MigrationTraits::default();
-    }
+/// Returns the facts in a Hello that migrations need.
+pub(super) fn traits(hello: &proto::Hello) -> MigrationTraits {
     MigrationTraits {
         preflight: hello.migration.is_some_and(|support| support.preflight),
         cpu_vendor: hello.virtualization.as_ref().and_then(guest_cpu_vendor),
@@ -85,29 +82,10 @@ pub(super) fn traits(state: &State, hello: &proto::Hello) -> MigrationTraits {
 fn guest_cpu_vendor(host: &proto::Virtualization) -> Option<String> {
     /// The length of the vendor id in CPUID.
     const VENDOR_LENGTH: usize = 12;
-    let vendor = match host.cpu_vendor.as_str() {
-        _ if host.acceleration() != proto::Acceleration::Kvm => return None,
-        // Agents before 0.4.0 name only the virtualisation extension.
-        "" if host.reason.starts_with("CPU flags have vmx") => "GenuineIntel",
-        "" if host.reason.starts_with("CPU flags have svm") => "AuthenticAMD",
-        "" => return None,
-        reported => reported,
-    };
-    Some(vendor.chars().filter(char::is_ascii_graphic).take(VENDOR_LENGTH).collect())
-}
-
-/// Removes the locks and TPMs from a report unless the cluster version can store them. Returns whether it removed any lock.
-pub(super) fn withhold_locks(state: &State, observed: &mut proto::Observed) -> bool {
-    // A host has a TPM at an earlier version only after a restore of the control plane.
-    if state.core().version < ClusterVersion::WITH_TPMS {
-        observed.volumes.iter_mut().for_each(|volume| volume.has_tpm = false);
+    if host.acceleration() != proto::Acceleration::Kvm || host.cpu_vendor.is_empty() {
+        return None;
     }
-    let must_withhold = state.core().version < ClusterVersion::WITH_SAFE_DRAINS
-        && observed.volumes.iter().any(|volume| volume.locked);
-    if must_withhold {
-        observed.volumes.iter_mut().for_each(|volume| volume.locked = false);
-    }
-    must_withhold
+    Some(host.cpu_vendor.chars().filter(char::is_ascii_graphic).take(VENDOR_LENGTH).collect())
 }
 
 /// Converts a host's reports, truncating its text before it is stored. Unknown states come from a newer agent, and are skipped.

@@ -9,8 +9,7 @@ use rempart_api::fleet::{HostReport, Virtualization};
 use rempart_api::{Kind, Urn};
 use rempart_identity::Certificate;
 use rempart_model::{
-    ClusterVersion, Command, CompareCommand, Detail, HostSeen, MigrationCommand, ObjectReport, ReportCommand,
-    State,
+    ClusterVersion, Command, CompareCommand, Detail, HostSeen, MigrationCommand, ReportCommand, State,
 };
 use rempart_proto::agent::v1::agent_message::Message as MessageFromAgent;
 use rempart_proto::agent::v1::controller_message::Message as MessageToAgent;
@@ -169,7 +168,6 @@ async fn serve(
     });
     let mut controllers = Vec::new();
     let mut health = ReportedHealth::default();
-    let mut has_withheld_locks = false;
     loop {
         tokio::select! {
             message = timeout_at(last_word + timing.session_timeout(), incoming.message()), if in_flight.has_capacity() => {
@@ -178,15 +176,14 @@ async fn serve(
                 last_word = Instant::now();
                 fleet.inner.fencing.note_heard(host);
                 match message.message {
-                    Some(MessageFromAgent::Observed(mut observed)) => {
-                        has_withheld_locks |= migrations::withhold_locks(&fleet.inner.replica.state(), &mut observed);
+                    Some(MessageFromAgent::Observed(observed)) => {
                         propose_reports(open, &hello, certificate, &mut known, &mut in_flight, observed, outgoing).await?;
                     }
                     // The silence makes the agent check whether another leader has been elected.
                     Some(MessageFromAgent::Heartbeat(_)) if !fleet.inner.node.hears_from_quorum() => {}
                     Some(MessageFromAgent::Heartbeat(_)) => {
                         answer_heartbeat(outgoing, fleet.inner.node.members().borrow().addresses.values(), &mut controllers);
-                        // The cluster version may have been raised since.
+                        // A restored cluster may have begun to accept writes since.
                         addresses.record(open).await?;
                         health.record(open).await?;
                         if !opening.is_awaited() && let Some(update) = policy_update(fleet, host, &mut sent, &mut carried)? {
@@ -272,12 +269,6 @@ async fn serve(
                 }
             }
         }
-        // An agent repeats its reports only in a new session.
-        if has_withheld_locks
-            && fleet.inner.replica.state().core().version >= ClusterVersion::WITH_SAFE_DRAINS
-        {
-            return Ok("the new cluster version can record the host's locked volumes");
-        }
         if !open.is_newest() {
             return Ok("replaced by a newer session of the same host");
         }
@@ -323,11 +314,8 @@ fn is_reachable(state: &State, host: &str) -> bool {
     object.is_some_and(|host| matches!(&host.detail, Detail::Host(detail) if detail.reachable))
 }
 
-/// Returns whether State has every kind of field in the report `said` that the cluster version can store.
+/// Returns whether State has every kind of field in a report.
 fn is_all_known(state: &State, hello: &Hello, reported: &HostReport) -> bool {
-    if state.core().version < ClusterVersion::WITH_DISK_USAGE {
-        return true;
-    }
     let Some(Detail::Host(detail)) =
         state.get(&Urn::global(Kind::Host, &hello.host)).map(|host| &host.detail)
     else {
@@ -335,11 +323,11 @@ fn is_all_known(state: &State, hello: &Hello, reported: &HostReport) -> bool {
     };
     let hardware = |report: &HostReport| report.virtualization.guest_hardware.is_some();
     (reported.disk.is_none() || detail.report.disk.is_some())
-        && migrations::traits(state, hello) == detail.traits
-        && (state.core().version < ClusterVersion::WITH_GPUS || reported.gpus == detail.report.gpus)
+        && migrations::traits(hello) == detail.traits
+        && reported.gpus == detail.report.gpus
         && (!hardware(reported) || hardware(&detail.report))
-        && (state.core().version < ClusterVersion::WITH_MIGRATIONS
-            || reported.migration == detail.report.migration && reported.pools == detail.report.pools)
+        && reported.migration == detail.report.migration
+        && reported.pools == detail.report.pools
 }
 
 /// Records the host's properties in the log if they changed, or if `anyway` is set.
@@ -351,23 +339,7 @@ async fn record_host(
     anyway: bool,
 ) -> Result<(), Status> {
     let state = open.fleet.inner.replica.state();
-    if state.core().version < ClusterVersion::WITH_DISK_USAGE {
-        (report.disk, report.network) = (None, None);
-        report.pools.clear();
-        report.virtualization.guest_hardware = None;
-        report.leftovers.iter_mut().for_each(|left| left.last_desired = None);
-    }
-    if state.core().version < ClusterVersion::WITH_MIGRATIONS {
-        (report.migration, report.system_uuid) = (None, None);
-        report.pools.iter_mut().for_each(|pool| (pool.ceph, pool.client_addresses) = (None, Vec::new()));
-    }
     report.supports_grpc &= state.core().version >= ClusterVersion::WITH_SAFE_GRPC;
-    if state.core().version < ClusterVersion::WITH_GPUS {
-        report.gpus.clear();
-    }
-    if state.core().version < ClusterVersion::WITH_HARDWARE_PROFILES {
-        report.leftover_hardware.clear();
-    }
     let host_seen = HostSeen {
         host: hello.host.clone(),
         uid: Uuid::now_v7(),
@@ -375,7 +347,7 @@ async fn record_host(
         report,
         at: Some(crate::replica::now()),
         key_sha256: Some(certificate.key_sha256.clone()),
-        traits: migrations::traits(&state, hello),
+        traits: migrations::traits(hello),
     };
     if !anyway && state.knows_host(&host_seen) {
         return Ok(());
@@ -433,10 +405,7 @@ async fn propose_reports(
             open.commit(command).await?;
         }
     }
-    let mut objects = wire::reports(observed)?;
-    if open.fleet.inner.replica.state().core().version < ClusterVersion::WITH_HOT_UNPLUG {
-        objects.iter_mut().for_each(ObjectReport::clear_disk_fields);
-    }
+    let objects = wire::reports(observed)?;
     // In pieces: an entry has a size limit, and failures may be wordy.
     for piece in objects.chunks(REPORTS_PER_ENTRY) {
         let report = ReportCommand { host: hello.host.clone(), objects: piece.to_vec() };
@@ -472,10 +441,7 @@ async fn compare(open: &SessionGuard, host: &str, inventory: &Everything) -> Res
     if state.read_only().is_none() || reported_incarnation != state.core().incarnation {
         return Ok(());
     }
-    let mut compare = CompareCommand { host: host.to_owned(), things: wire::inventory(inventory)? };
-    if state.core().version < ClusterVersion::WITH_MIGRATIONS {
-        compare.things.iter_mut().for_each(|thing| thing.moved = None);
-    }
+    let compare = CompareCommand { host: host.to_owned(), things: wire::inventory(inventory)? };
     tracing::info!(things = compare.things.len(), "received the host's inventory");
     open.commit(Command::Compare(Box::new(compare))).await
 }

@@ -78,9 +78,6 @@ async fn scope(context: &RequestContext, request: &mut HttpRequest) -> Result<St
     let path: HashMap<String, String> = path_parameters(request).await?;
     let tenant = path.get("tenant").map(|tenant| canonical_tenant(tenant).to_owned());
     let state = state_for(context, request.headers(), tenant.as_deref()).await?;
-    state
-        .check_version(rempart_model::ClusterVersion::WITH_METERING)
-        .map_err(crate::service::ServiceError::from)?;
     let current = statements::current_month(&state);
     let month = match path.get("month").map_or("current", String::as_str) {
         "current" => Some(current),

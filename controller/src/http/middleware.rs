@@ -118,7 +118,13 @@ where
     let span = tracing::info_span!(
         "request", request_id = %context.id, %method, path = %path, subject = tracing::field::Empty
     );
-    let mut response = match answer(context.clone(), request).instrument(span.clone()).await {
+    let served = async {
+        if needs_served_version(path) {
+            Box::pin(settings.service.check_served()).await?;
+        }
+        answer(context.clone(), request).await
+    };
+    let mut response = match served.instrument(span.clone()).await {
         Ok(response) => response,
         Err(failure) => span.in_scope(|| {
             failure.log();
@@ -163,6 +169,11 @@ where
         Some(permit) => hold_during(response, permit),
         None => response,
     }
+}
+
+/// Returns whether a path belongs to the API, other than to the management of controllers, which an upgrade may need.
+fn needs_served_version(path: &str) -> bool {
+    path.starts_with("/providers/") && !path.starts_with(super::cluster::REPLICAS)
 }
 
 fn is_for_assistant(request: &HttpRequest) -> bool {

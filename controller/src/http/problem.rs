@@ -299,6 +299,10 @@ fn fault_problem(fault: &Fault) -> (StatusCode, ProblemType, Message) {
             "request.election-in-progress",
             "the control plane is changing its leader, or a majority of its controllers is unreachable"
         )),
+        Fault::NotServed => unavailable(message!(
+            "request.not-served",
+            "the control plane is being upgraded, and resumes once all its controllers run the new release; try again later"
+        )),
         Fault::ObjectGateway => unavailable(message!(
             "s3.request-failed",
             "the object storage service is not responding; try again later, and contact your operator if this lasts"

@@ -13,7 +13,7 @@ use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::IntoResponse;
 use rempart_api::session::{Session, SessionClient, SessionSpec, SignIn, SignInIssuer, SignInLink};
 use rempart_api::{Kind, ProblemSource, ProblemType, Timestamp, Urn};
-use rempart_model::{ClusterVersion, NewSession, RefusalClass, SessionCommand, TokenUse, message};
+use rempart_model::{NewSession, RefusalClass, SessionCommand, TokenUse, message};
 use uuid::Uuid;
 
 use super::credential::{Credential, check_same_origin, cookie_value};
@@ -155,23 +155,18 @@ pub(super) async fn begin(
     };
     let (mut session, caller) =
         (principal.for_session(settings.session_lifetime), caller_of(context, principal));
-    if records_sessions(settings) {
-        let spec = SessionSpec {
-            subject: caller.subject.clone(),
-            client: SessionClient::Browser,
-            device: device::of_browser(headers),
-            address: context.peer,
-            expires_at: timestamp(session.expires_unix_s),
-        };
-        let replaces = of_cookie(settings, headers).and_then(|earlier| earlier.proof.session_id());
-        let id = Uuid::now_v7();
-        let proof = std::mem::replace(&mut session.proof, Proof::Session { id });
-        let start =
-            SessionCommand::Start(Box::new(NewSession { id, spec, proof, is_direct, token, replaces }));
-        call_as(context, caller, Call::Session(region(settings), start)).await?;
-    } else if let Some(link) = token {
-        call_as(context, caller, Call::SignIn { region: region(settings), link, purpose: None }).await?;
-    }
+    let spec = SessionSpec {
+        subject: caller.subject.clone(),
+        client: SessionClient::Browser,
+        device: device::of_browser(headers),
+        address: context.peer,
+        expires_at: timestamp(session.expires_unix_s),
+    };
+    let replaces = of_cookie(settings, headers).and_then(|earlier| earlier.proof.session_id());
+    let id = Uuid::now_v7();
+    let proof = std::mem::replace(&mut session.proof, Proof::Session { id });
+    let start = SessionCommand::Start(Box::new(NewSession { id, spec, proof, is_direct, token, replaces }));
+    call_as(context, caller, Call::Session(region(settings), start)).await?;
     let (signed, expires_unix_s) = settings.authenticator.issue_session(&session).map_err(not_signed)?;
     tracing::info!(request_id = %context.id, subject = &*principal.subject, "signed in to the web console");
     Ok((SESSION.set(settings, &signed, expires_unix_s.saturating_sub(unix_s())), expires_unix_s))
@@ -193,15 +188,11 @@ fn not_signed(error: impl std::fmt::Display) -> ApiError {
     ApiError::internal()
 }
 
-fn records_sessions(settings: &HttpSettings) -> bool {
-    settings.service.cluster_version() >= ClusterVersion::WITH_RECORDED_SESSIONS
-}
-
 fn of_cookie(settings: &HttpSettings, headers: &HeaderMap) -> Option<Principal> {
     settings.authenticator.authenticate_session(cookie_value(headers, SESSION.name(settings))?).ok()
 }
 
-/// Refuses the credential of a session that has ended. A cookie from before cluster version 6 has, because nobody could end it later.
+/// Refuses the credential of a session that has ended. So has a cookie without a recorded session, because nobody could end it later.
 pub(super) async fn check_not_ended(
     settings: &HttpSettings,
     credential: &Credential,
@@ -211,7 +202,7 @@ pub(super) async fn check_not_ended(
         (Proof::Session { .. }, _) => {
             Box::pin(settings.service.knows_session(&proven.subject, &proven.proof)).await?
         }
-        (_, Credential::Session(_)) => !records_sessions(settings),
+        (_, Credential::Session(_)) => false,
         (_, Credential::Header(_)) => true,
     };
     if holds {

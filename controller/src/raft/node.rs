@@ -5,7 +5,7 @@ use std::{
     ops::Range,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -72,6 +72,7 @@ struct Inner {
     complete: watch::Sender<bool>,
     stopping: watch::Sender<bool>,
     left: AtomicBool,
+    obsolete_through: AtomicU64,
     threads: Mutex<Option<(Worker, Worker)>>,
 }
 
@@ -161,6 +162,7 @@ impl Node {
             complete: watch::Sender::new(false),
             stopping: watch::Sender::new(false),
             left: AtomicBool::new(false),
+            obsolete_through: AtomicU64::new(0),
             threads: Mutex::new(Some(threads)),
         }));
         node.spawn_until_stopped(|node| async move { snapshot::keep_short(&node).await });
@@ -408,6 +410,10 @@ impl Node {
 
     pub(super) fn raft(&self) -> &Raft {
         &self.0.raft
+    }
+
+    pub(super) fn obsolete_through(&self) -> &AtomicU64 {
+        &self.0.obsolete_through
     }
 
     pub(super) fn limits(&self) -> &Limits {

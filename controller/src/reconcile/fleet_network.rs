@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use rempart_api::fleet_network::NetworkPolicy;
-use rempart_model::{ClusterVersion, Command, NetworkCommand, ServerAddresses};
+use rempart_model::{Command, NetworkCommand, ServerAddresses};
 use tokio::time::sleep;
 
 use crate::raft::Node;
@@ -18,21 +18,13 @@ pub type FetchAddresses =
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Runs until the State channel closes.
+/// Runs until it is dropped.
 pub(super) async fn run(
     node: &Node,
     replica: &Replica,
     initial: Option<NetworkPolicy>,
     fetch: &FetchAddresses,
 ) {
-    if replica
-        .watch()
-        .wait_for(|state| state.core().version >= ClusterVersion::WITH_NETWORK_POLICY)
-        .await
-        .is_err()
-    {
-        return;
-    }
     let mut members = node.members();
     loop {
         let known = replica.state().core().network.clone();

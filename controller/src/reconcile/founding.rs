@@ -6,10 +6,10 @@ use rempart_api::network::NetworkSkuSpec;
 use rempart_api::storage::{StorageClass, StorageSkuSpec};
 use rempart_api::tenancy::{Quota, TenantSpec};
 use rempart_api::{Kind, StringMap, Urn};
-use rempart_model::{Command, PutCommand, SHARED_TENANT, Spec};
+use rempart_model::{ClusterVersion, Command, PutCommand, SHARED_TENANT, Spec};
 use uuid::Uuid;
 
-use super::PAUSE;
+use super::{FetchReports, PAUSE};
 use crate::raft::Node;
 use crate::replica::Replica;
 use crate::replica::{mint, propose_as_system};
@@ -27,10 +27,16 @@ pub struct FoundingSettings {
     pub network_policy: Option<rempart_api::fleet_network::NetworkPolicy>,
 }
 
-/// Founds the cluster if it is not, then waits for ever.
-pub(super) async fn run(node: &Node, replica: &Replica, founding: &FoundingSettings) {
+/// Founds the cluster if it is not, then waits for ever. Its version is the newest that all controllers allow, at most `limit`.
+pub(super) async fn run(
+    node: &Node,
+    replica: &Replica,
+    founding: &FoundingSettings,
+    fetch_reports: &FetchReports,
+    limit: ClusterVersion,
+) {
     loop {
-        match found_cluster(node, replica, founding).await {
+        match found_cluster(node, replica, founding, fetch_reports, limit).await {
             Ok(()) => return std::future::pending().await,
             Err(error) => {
                 tracing::warn!(error = %error.message(), "failed to initialise the cluster; retrying")
@@ -44,6 +50,8 @@ async fn found_cluster(
     node: &Node,
     replica: &Replica,
     founding: &FoundingSettings,
+    fetch_reports: &FetchReports,
+    limit: ClusterVersion,
 ) -> Result<(), tonic::Status> {
     // Until then, the founding would be stored only on this disk.
     node.complete().await;
@@ -52,11 +60,18 @@ async fn found_cluster(
     let linearized = node.linearize(deadline).await;
     linearized.map_err(unavailable)?;
     if replica.state().core().cluster_id.is_none() {
+        let mut version = limit;
+        for (id, report) in fetch_reports().await {
+            let report = report.ok_or_else(|| unavailable(format!("controller {id} does not respond")))?;
+            version = version.min(ClusterVersion(report.newest_cluster_version));
+        }
         let command = rempart_model::FoundCommand {
             cluster_id: founding.cluster_id,
             region: founding.region.clone(),
             zones: founding.zones.clone(),
             catalogue: catalogue(),
+            // The last release cannot read this field. Without it, the cluster begins at the first version and is then upgraded.
+            version: Some(version).filter(|version| *version >= ClusterVersion::WITH_VERSIONED_FOUNDING),
         };
         // One entry for all of it: a cluster is never half founded.
         if let Err(refusal) = &*propose_as_system(node, Command::Found(command)).await.map_err(unavailable)? {

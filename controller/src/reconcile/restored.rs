@@ -36,10 +36,10 @@ pub(super) async fn run(node: &Node, replica: &Replica) {
     }
 }
 
-/// Does `work` once the cluster is open: at once, if it was never restored.
+/// Does `work` once the cluster is served, and accepts writes if it was restored.
 pub(super) async fn once_resumed<T>(replica: &Replica, work: impl Future<Output = T>) -> T {
     let mut states = replica.watch();
-    if states.wait_for(|state| state.read_only().is_none()).await.is_err() {
+    if states.wait_for(|state| state.is_served() && state.read_only().is_none()).await.is_err() {
         // Nothing is published any more: this replica is stopping.
         std::future::pending::<()>().await;
     }

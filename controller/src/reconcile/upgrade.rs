@@ -11,43 +11,38 @@ use crate::replica::{Replica, propose_as_system};
 
 /// Poll interval.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Poll interval until the cluster is founded. It is short, so that a new cluster's first requests find the newest version.
-const FOUNDING_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Raises the cluster version step by step up to `limit`, then waits forever.
 pub(super) async fn run(node: &Node, replica: &Replica, fetch_reports: &FetchReports, limit: ClusterVersion) {
+    if replica.watch().wait_for(|state| state.core().cluster_id.is_some()).await.is_err() {
+        return std::future::pending().await;
+    }
     let mut logged = None;
     loop {
-        let (now, founded) = {
-            let state = replica.state();
-            (state.core().version, state.core().cluster_id.is_some())
-        };
+        let now = replica.state().core().version;
         if now >= limit {
             return std::future::pending().await;
         }
         let next = now.next();
-        if founded {
-            let behind = outdated_controllers(next, fetch_reports().await);
-            if behind.is_empty() {
-                let raised =
-                    propose_as_system(node, Command::Upgrade(UpgradeCommand { version: next })).await;
-                match raised.as_deref() {
-                    Ok(Ok(_)) => {
-                        tracing::info!(version = %next, "raised the cluster version");
-                        continue;
-                    }
-                    Ok(Err(refusal)) => {
-                        tracing::error!(detail = refusal.detail.as_str(), "cluster version upgrade refused")
-                    }
-                    Err(error) => tracing::warn!(%error, "failed to raise the cluster version; retrying"),
+        let behind = outdated_controllers(next, fetch_reports().await);
+        if behind.is_empty() {
+            let raised = propose_as_system(node, Command::Upgrade(UpgradeCommand { version: next })).await;
+            match raised.as_deref() {
+                Ok(Ok(_)) => {
+                    tracing::info!(version = %next, "raised the cluster version");
+                    continue;
                 }
-            } else if logged.as_ref() != Some(&behind) {
-                // Log once per distinct list, not once per poll.
-                tracing::info!(version = %next, waits_for = ?behind, "cluster version upgrade is waiting for controllers");
-                logged = Some(behind);
+                Ok(Err(refusal)) => {
+                    tracing::error!(detail = refusal.detail.as_str(), "cluster version upgrade refused")
+                }
+                Err(error) => tracing::warn!(%error, "failed to raise the cluster version; retrying"),
             }
+        } else if logged.as_ref() != Some(&behind) {
+            // Log once per distinct list, not once per poll.
+            tracing::info!(version = %next, waits_for = ?behind, "cluster version upgrade is waiting for controllers");
+            logged = Some(behind);
         }
-        sleep(if founded { POLL_INTERVAL } else { FOUNDING_POLL_INTERVAL }).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -92,10 +92,11 @@ impl RunningController {
             "membership recorder",
             record_membership(replica.clone(), rollback_guard, cluster_dir.clone()),
         );
+        background.spawn("log purge", purge_log_after_upgrades(node.clone(), replica.clone()));
         background.spawn("blob reconciler", services.blobs.clone().reconcile_forever());
         let (models, images) = downloads(&settings.blobs, &node, &replica, &services, keys.sealer.clone());
-        background.spawn("model downloads", models.run());
-        background.spawn("image downloads", images.run());
+        background.spawn("model downloads", replica.clone().once_served(models.run()));
+        background.spawn("image downloads", replica.clone().once_served(images.run()));
         let orders = CertificateOrders {
             node: node.clone(),
             replica: replica.clone(),
@@ -103,13 +104,18 @@ impl RunningController {
             fleet: services.fleet.clone(),
             client: acme,
         };
-        background.spawn("certificate orders", orders.run());
+        background.spawn("certificate orders", replica.clone().once_served(orders.run()));
         let gateways = GatewayClients::new(keys.sealer.clone());
         let accounts = AccountReconciler { node: node.clone(), replica: replica.clone(), gateways };
-        background.spawn("object storage accounts", accounts.run());
+        background.spawn("object storage accounts", replica.clone().once_served(accounts.run()));
+        background.spawn(
+            "notifier",
+            replica
+                .clone()
+                .once_served(notifier(settings, &node, &replica, &services, keys.sealer.clone()).run()),
+        );
         background
-            .spawn("notifier", notifier(settings, &node, &replica, &services, keys.sealer.clone()).run());
-        background.spawn("backup dispatcher", services.volume_backups.clone().run());
+            .spawn("backup dispatcher", replica.clone().once_served(services.volume_backups.clone().run()));
         let scheduler = BackupScheduler {
             node: node.clone(),
             replica: replica.clone(),
@@ -120,7 +126,7 @@ impl RunningController {
             sealer: keys.sealer.clone(),
             settings: explicit_settings,
         };
-        background.spawn("control plane backups", scheduler.run());
+        background.spawn("control plane backups", replica.clone().once_served(scheduler.run()));
         background.spawn("metrics sweeper", services.http.metrics.clone().sweep_forever());
         let machine =
             ServerMonitor { data_dir: settings.data_dir.clone(), credentials: keys.credentials.clone(), web };
@@ -310,6 +316,17 @@ async fn record_membership(replica: Replica, mut guard: RollbackGuard, cluster_d
     std::future::pending().await
 }
 
+/// Replaces the log by a snapshot whenever the cluster version has risen, so that the entries of earlier versions do not linger.
+async fn purge_log_after_upgrades(node: Node, replica: Replica) {
+    let mut states = replica.watch();
+    let founded = states.wait_for(|state| state.core().cluster_id.is_some()).await;
+    let Ok(mut version) = founded.map(|state| state.core().version) else { return };
+    while let Ok(state) = states.wait_for(|state| state.core().version > version).await {
+        version = state.core().version;
+        node.purge_log_through(state.applied_index());
+    }
+}
+
 /// The peers are those of the settings until the log has members, and those of the log from then on.
 async fn follow_members(node: Node, peers: Peers, cluster_dir: ClusterDir) {
     let mut members = node.members();
@@ -411,8 +428,14 @@ fn spawn_audit_tasks(
         replica.clone(),
         service.clone(),
     );
-    background.spawn("audit stream", stream);
-    background.spawn("audit checkpoints", http.audit_tree.clone().sign_periodically(node.clone()));
-    background.spawn("refusal recorder", http.refusal_recorder.clone().run(service.clone()));
+    background.spawn("audit stream", replica.clone().once_served(stream));
+    background.spawn(
+        "audit checkpoints",
+        replica.clone().once_served(http.audit_tree.clone().sign_periodically(node.clone())),
+    );
+    background.spawn(
+        "refusal recorder",
+        replica.clone().once_served(http.refusal_recorder.clone().run(service.clone())),
+    );
     Ok(())
 }

@@ -212,7 +212,7 @@ pub enum Call {
         region: Urn,
         /// The link to redeem.
         link: TokenUse,
-        /// The purpose for the audit trail, if the token is not a sign-in. A leader of 0.4.0 ignores it.
+        /// The purpose for the audit trail, if the token is not a sign-in.
         #[serde(skip_serializing_if = "Option::is_none", default)]
         purpose: Option<String>,
     },
@@ -308,39 +308,16 @@ impl Call {
         }
     }
 
-    /// Returns the first cluster version in which every controller supports this call.
+    /// Returns the cluster version that this call needs, as far as that exceeds the oldest served one.
     pub(super) fn since(&self) -> ClusterVersion {
         match self {
             // An older leader would drop the fields that it does not know, and accept the rest.
-            Call::Put { body, .. } if body.stated.is_some() => {
-                body.spec.since().max(ClusterVersion::WITH_KEPT_SETTINGS)
-            }
-            Call::Put { body, .. } => body.spec.since(),
-            Call::Create { body, .. } => body.spec.since().max(ClusterVersion::WITH_CREATE),
+            Call::Put { body, .. } | Call::Create { body, .. } => body.spec.since(),
             Call::Delete { urn, .. } => ClusterVersion(urn.kind().since()),
-            Call::User(command) => ClusterVersion(command.urn.kind().since()),
-            Call::Session(..) | Call::Login(..) => ClusterVersion::WITH_RECORDED_SESSIONS,
-            Call::Member(_) => ClusterVersion::WITH_MEMBER_INVITATIONS,
-            Call::Instance { .. } => ClusterVersion::WITH_INSTANCE_ACTIONS,
-            Call::Host { action: HostAction::Drain(_), .. } | Call::CancelMigration { .. } => {
-                ClusterVersion::WITH_MIGRATIONS
-            }
-            Call::Host { action: HostAction::Fence | HostAction::PowerOff | HostAction::Recover, .. } => {
-                ClusterVersion::WITH_FAILOVER
-            }
-            Call::Unlock { .. } => ClusterVersion::WITH_ENCRYPTION,
-            Call::Restore { .. } => ClusterVersion::WITH_SNAPSHOTS,
-            Call::SignIn { .. } | Call::CarryOut { .. } => ClusterVersion::WITH_SESSIONS,
-            Call::Workflow { workflow: Workflow::Configure(request), .. } => ClusterVersion(request.since()),
-            Call::Workflow { workflow: Workflow::Restore(restore), .. } if restore.in_place => {
-                ClusterVersion::WITH_RESTORES_IN_PLACE
-            }
             Call::Workflow { urn, workflow, .. } => {
                 ClusterVersion(workflow.info().since.max(urn.kind().since()))
             }
-            Call::Batch { writes, .. } => {
-                writes.iter().map(Call::since).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
-            }
+            Call::Batch { writes, .. } => writes.iter().map(Call::since).max().unwrap_or_default(),
             _ => ClusterVersion::FIRST,
         }
     }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use rempart_api::billing::{Month, Treatment};
 use rempart_api::cluster::{ExposureReport, MachineReport, ReplicaList};
 use rempart_model::{
-    AuditCommand, ClusterVersion, Command, Envelope, Message, NetworkCommand, RecoveryCommand, Refusal,
-    RefusalClass, ReplicaCommand, ReplicaIntent, ResumeCommand, State, message,
+    AuditCommand, Command, Envelope, Message, NetworkCommand, RecoveryCommand, Refusal, RefusalClass,
+    ReplicaCommand, ReplicaIntent, ResumeCommand, State, message,
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -118,9 +118,6 @@ impl Service {
     /// # Errors
     /// A refusal, a missing permission, or a control plane fault.
     pub async fn cluster(&self, request: ClusterRequest) -> Result<ClusterReply, ServiceError> {
-        if matches!(request.call, ClusterCall::Network(_)) {
-            self.check_network_call(&request.caller).await?;
-        }
         if !matches!(request.call, ClusterCall::List) {
             return self.cluster_through_leader(&request, Instant::now() + CALL_TIMEOUT).await;
         }
@@ -142,8 +139,6 @@ impl Service {
     /// # Errors
     /// A refusal, or a control plane fault.
     pub async fn record_audit(&self, command: AuditCommand) -> Result<(), ServiceError> {
-        // An older controller could not read the entry.
-        self.inner.replica.state().check_version(ClusterVersion::WITH_AUDIT_TREE)?;
         let caller = Caller { subject: "system".to_owned(), proof: Proof::default(), operates: false };
         let request = ClusterRequest { id: mint(), caller, call: ClusterCall::Audit(Box::new(command)) };
         Box::pin(self.cluster(request)).await.map(drop)

@@ -65,6 +65,12 @@ pub enum Fault {
          cluster must add this controller"
     )]
     NotFounded,
+    /// The cluster is at a version that this release does not serve.
+    #[error(
+        "the cluster version is too old for this release; it rises once all controllers are upgraded and running \
+         (`rempart cluster status`)"
+    )]
+    NotServed,
     /// The leader changed while the call was under way.
     #[error("the leader changed while the request was in progress")]
     LeadershipLost,

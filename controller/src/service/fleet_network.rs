@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use axum::http::Uri;
 use rempart_api::fleet_network::FleetNetwork;
-use rempart_model::{ClusterVersion, ServerAddresses, is_public};
+use rempart_model::{ServerAddresses, is_public};
 use tokio::time::timeout;
 
 use super::cluster::REPORT_TIMEOUT;
@@ -20,12 +20,6 @@ impl Service {
     pub async fn fleet_network(&self, caller: &Caller) -> Result<FleetNetwork, ServiceError> {
         self.sync_as_operator(caller).await?;
         Ok(self.inner.replica.state().fleet_network(crate::replica::now()))
-    }
-
-    /// Refuses a change during an upgrade, because a controller of an earlier release would not understand the call or its entry.
-    pub(super) async fn check_network_call(&self, caller: &Caller) -> Result<(), ServiceError> {
-        self.sync_as_operator(caller).await?;
-        Ok(self.inner.replica.state().check_version(ClusterVersion::WITH_NETWORK_POLICY)?)
     }
 
     /// Returns the addresses of the controller that listens for peers at `address`, or `None` if it does not respond.

@@ -332,6 +332,8 @@ impl Service {
             return Json::of(&self.inner.logins.answer(call)).map(Reply::Document);
         }
         self.catch_up_as_leader().await?;
+        // A controller of an old release may still forward calls.
+        self.inner.replica.state().check_version(ClusterVersion::OLDEST_SERVED)?;
         if let Some(since) = request.again_since
             && let Some(reply) = self.earlier_reply(request, since).await?
         {

@@ -80,10 +80,26 @@ impl Service {
     /// The cause of the outage, as far as this replica knows.
     pub fn check_serving(&self) -> Result<(), Fault> {
         match &*self.inner.outage.0.lock() {
-            ProbeResult::Available if self.is_cluster_member() => Ok(()),
+            ProbeResult::Available if self.inner.replica.state().is_served() => Ok(()),
+            ProbeResult::Available => Err(self.not_founded_or(Fault::NotServed)),
             ProbeResult::LocalFault(fault) => Err(fault.clone()),
             _ => Err(self.not_founded_or(Fault::NoLeader)),
         }
+    }
+
+    /// Checks that the cluster has reached a version that this release serves.
+    ///
+    /// # Errors
+    /// [`Fault::NotServed`], or the fault that keeps this replica from learning the version.
+    pub async fn check_served(&self) -> Result<(), ServiceError> {
+        // The version never falls, so only an old one needs a confirmation.
+        if !self.inner.replica.state().is_served() {
+            self.catch_up_or_refuse().await?;
+        }
+        if self.inner.replica.state().is_served() {
+            return Ok(());
+        }
+        Err(ServiceError::Fault(self.not_founded_or(Fault::NotServed)))
     }
 
     /// Fails fast during an outage that has outlasted the call timeout.

@@ -168,6 +168,7 @@ fn a_refused_retry_cannot_undo_a_concurrent_write() {
         region: "r".into(),
         zones: vec!["a".into()],
         catalogue: vec![put()],
+        version: Some(rempart_model::ClusterVersion::NEWEST),
     };
     assert!(apply(&mut state, Command::Found(founding)));
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use rempart_api::storage::{BlobFormat, BlobSpec};
 use rempart_api::{Kind, Urn};
-use rempart_model::{ClusterVersion, Detail, EncryptedUpload, Object, Refusal, RefusalClass, Spec};
+use rempart_model::{Detail, EncryptedUpload, Object, Refusal, RefusalClass, Spec};
 use uuid::Uuid;
 
 use super::{Call, Caller, Request, Service, ServiceError};
@@ -59,15 +59,13 @@ impl Service {
                 return Ok(UploadTarget { size_bytes, content, encrypt_for });
             }
             self.admit(&self.inner.replica.state(), &request)?;
-            let can_encrypt =
-                detail.encrypted && state.core().version >= ClusterVersion::WITH_ENCRYPTED_UPLOADS;
-            if encrypt == Some(true) && !can_encrypt {
+            if encrypt == Some(true) && !detail.encrypted {
                 let detail = format!(
-                    "an upload to {urn} cannot be stored encrypted; that requires an encrypted volume and cluster version 4"
+                    "an upload to {urn} cannot be stored encrypted; that requires an encrypted volume"
                 );
                 return Err(Refusal::new(RefusalClass::Conflict, detail).into());
             }
-            let encrypts = can_encrypt && encrypt != Some(false);
+            let encrypts = detail.encrypted && encrypt != Some(false);
             return Ok(UploadTarget {
                 size_bytes,
                 content: None,

@@ -21,7 +21,6 @@ use self::agents::FencingAgent;
 use super::clients::Client;
 use super::faults::FaultInjector;
 use super::network::FIRST_CLIENT_ADDRESS;
-use super::workflows;
 use super::world::{SETUP_MS, World};
 
 pub(super) const HOSTS: u64 = 3;
@@ -108,7 +107,6 @@ impl World {
     }
 
     fn start_guests_in_ceph(&mut self, seed: u64) -> bool {
-        self.commands.extend(workflows::upgrades());
         self.commands.push(ceph_sku());
         let is_done = |world: &World| world.commands.is_empty();
         if !self.run_until(SETUP_MS, is_done) {

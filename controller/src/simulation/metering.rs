@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rempart_api::{Kind, Timestamp};
-use rempart_model::{ClusterVersion, Object, State, UsageRecord};
+use rempart_model::{Object, State, UsageRecord};
 use uuid::Uuid;
 
 use super::ledger::Ledger;
@@ -70,10 +70,8 @@ fn replay(ledger: &Ledger) -> (Periods, State) {
     for (index, envelope) in &ledger.data().log {
         let before = state.clone();
         state.apply(*index, envelope);
-        if before.core().version >= ClusterVersion::WITH_METERING {
-            for object in before.objects().filter(|object| is_billable(object)) {
-                lives.add(object.uid, before.core().clock, state.core().clock);
-            }
+        for object in before.objects().filter(|object| is_billable(object)) {
+            lives.add(object.uid, before.core().clock, state.core().clock);
         }
     }
     (lives, state)

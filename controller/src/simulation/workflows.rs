@@ -2,7 +2,7 @@
 
 use rempart_api::workflow::{Mode, Workflow};
 use rempart_api::{Kind, Urn};
-use rempart_model::{ClusterVersion, Command, State, UpgradeCommand};
+use rempart_model::State;
 use serde_json::json;
 
 use crate::service::Call;
@@ -14,15 +14,9 @@ use super::rng::Rng;
 /// Pairs of security groups. Clients write the two of a pair only together, in one batch.
 const PAIRS: [[&str; 2]; 2] = [["g0-a", "g0-b"], ["g1-a", "g1-b"]];
 
-/// Returns whether the run of this seed has batches, workflows and migrations. The other runs stay at the first cluster version.
+/// Returns whether the run of this seed has batches, workflows and migrations.
 pub(super) fn are_in_run(seed: u64) -> bool {
     seed.is_multiple_of(3)
-}
-
-/// Returns the commands that raise a new cluster to the newest version.
-pub(super) fn upgrades() -> impl Iterator<Item = Command> {
-    (2..=ClusterVersion::NEWEST.0)
-        .map(|version| Command::Upgrade(UpgradeCommand { version: ClusterVersion(version) }))
 }
 
 fn in_workspace(kind: Kind, name: &str) -> Urn {

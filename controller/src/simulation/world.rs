@@ -214,10 +214,6 @@ impl World {
             return self.run_failovers(self.environment.seed);
         }
         if workflows::are_in_run(self.environment.seed) {
-            self.commands.extend(workflows::upgrades());
-            if !self.run_until(SETUP_MS, |world| world.commands.is_empty()) {
-                return self.ledger.violated(|| "the cluster version was not raised".to_owned());
-            }
             self.clients.iter_mut().for_each(|client| client.sends_workflows = true);
             self.hosts.iter_mut().for_each(Host::enable_migrations);
             self.clients.push(Client::operator(FIRST_CLIENT_ADDRESS + CLIENTS + 1, self.environment.seed));

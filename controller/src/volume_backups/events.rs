@@ -2,8 +2,7 @@
 
 use rempart_api::Timestamp;
 use rempart_model::{
-    BackupEvent, BackupGeneration, ClusterVersion, DiskRead, Failure, FoundBackup, ProbedTarget,
-    StoredGeneration,
+    BackupEvent, BackupGeneration, DiskRead, Failure, FoundBackup, ProbedTarget, StoredGeneration,
 };
 use rempart_proto::backup::v1 as wire;
 use rempart_proto::backup::v1::report_request::Event;
@@ -16,11 +15,7 @@ use crate::pki::Sealer;
 /// The last millisecond of the year 9999.
 const LATEST_UNIX_MS: i64 = 253_402_300_799_999;
 
-pub(super) fn event(
-    sealer: &Sealer,
-    version: ClusterVersion,
-    event: Option<Event>,
-) -> Result<BackupEvent, Status> {
+pub(super) fn event(sealer: &Sealer, event: Option<Event>) -> Result<BackupEvent, Status> {
     let missing = || Status::invalid_argument("the report is incomplete");
     Ok(match event.ok_or_else(missing)? {
         Event::StoredBytes(bytes) => BackupEvent::Stored(bytes),
@@ -35,7 +30,6 @@ pub(super) fn event(
             reads: stored
                 .reads
                 .into_iter()
-                .filter(|_| version >= ClusterVersion::WITH_CHANGE_TRACKING)
                 .map(|wire::DiskRead { bytes, found_untracked_changes, has_tpm }| DiskRead {
                     has_tpm,
                     bytes,

@@ -33,7 +33,7 @@ impl Job {
     pub(super) fn of(state: &State, object: &Object) -> Option<Job> {
         let Detail::Backup(detail) = &object.detail else {
             let lane = Lane { host: None, of_tenants: object.urn.kind() == Kind::BackupBucket };
-            return needs_probe(state, object).then_some(Job { uid: object.uid, task: None, lane });
+            return needs_probe(object).then_some(Job { uid: object.uid, task: None, lane });
         };
         let (task, host) = backup_task(state, object)?;
         let is_moving =

@@ -114,9 +114,6 @@ async fn fleet() {
     if wanted("region") {
         region::benchmark(most_replicas, &mut table).await;
     }
-    if wanted("metering") {
-        billing::overhead(most_replicas, &mut table).await;
-    }
     if wanted("statement") {
         billing::statement(&mut table).await;
     }

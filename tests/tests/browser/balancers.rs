@@ -16,7 +16,6 @@ async fn web_console_creates_changes_and_deletes_a_load_balancer() {
     let axe = format!("{}/axe.min.js", run_web_script(&["library", "axe-core"]));
     let axe = std::fs::read_to_string(axe).expect("axe-core");
     let fixture = Fixture { lab: Lab::open(1).await, browser: Browser::open("en").await, replica: 1 };
-    fixture.lab.cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
     for (name, labels) in [("a", json!({})), ("b", json!({})), ("c", json!({ "app": "<i>web</i>" }))] {
         let launch = json!({ "image": "tiny", "sizeGB": 1, "stopped": true, "labels": labels });
         let launch: Launch = serde_json::from_value(launch).expect("a request");

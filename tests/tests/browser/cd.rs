@@ -13,7 +13,6 @@ async fn an_uploaded_iso_boots_on_the_screen_and_can_be_ejected() {
     let iso = built_iso("installer").expect("the installer");
     let fixture = Fixture { lab: Lab::open(1).await, browser: Browser::open("en").await, replica: 1 };
     let browser = &fixture.browser;
-    fixture.lab.cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
     browser.go(&fixture.sign_in_link("alice").await).await;
     browser.sees("Workspaces").await;
     fixture.go("/t/acme/w/w/new-instance").await;

@@ -25,7 +25,6 @@ async fn derived_pages_list_show_and_delete_a_resource() {
     run_web_script(&[]);
     let fixture = Fixture { lab: Lab::open(1).await, browser: Browser::open("en").await, replica: 1 };
     let browser = &fixture.browser;
-    fixture.lab.cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
     create_gateway(&fixture).await;
     let arguments = json!(["internet-nat-gateway-instance", "/t/:tenant/w/:workspace/nat-gateways"]);
     browser.run(DERIVE_PAGES, arguments).await.expect("the derived pages");

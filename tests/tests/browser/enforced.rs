@@ -16,7 +16,6 @@ use super::{Fixture, backups, workflows};
 async fn web_console_shows_enforced_settings() {
     run_web_script(&[]);
     let fixture = Fixture { lab: Lab::open(1).await, browser: Browser::open("en").await, replica: 1 };
-    fixture.lab.cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
     fixture.browser.go(&fixture.sign_in_link("operator").await).await;
     fixture.browser.sees("Status").await;
     operator_sets_default_skus(&fixture).await;

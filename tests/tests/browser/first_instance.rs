@@ -24,7 +24,6 @@ async fn a_pulled_distribution_boots_and_always_has_a_login() {
     .await;
     let fixture = Fixture { lab, browser: Browser::open("en-GB").await, replica: 1 };
     let (browser, lab) = (&fixture.browser, &fixture.lab);
-    lab.cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
     browser.go(&fixture.sign_in_link("alice").await).await;
     browser.click("Images").await;
     browser.click("Add a distribution").await;

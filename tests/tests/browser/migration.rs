@@ -18,7 +18,6 @@ async fn web_console_migrates_and_drains() {
     let starting = std::thread::spawn(move || Hypervisor::start(&hypervisor_dir));
     let fixture = Fixture { lab: Lab::open(1).await, browser: Browser::open("en").await, replica: 1 };
     let hypervisor = starting.join().expect("no panic").expect("a hypervisor");
-    fixture.lab.cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
     start_guest(&fixture).await;
     fixture.browser.go(&fixture.sign_in_link("operator").await).await;
     blocked_drain_shows_its_reason(&fixture, &axe).await;

@@ -54,7 +54,6 @@ impl Fixture {
         let operators: Vec<Client> =
             (1..=3).map(|id| lab.cluster.client(id, "operator").expect("a client")).collect();
         let leader = lab.cluster.leader(&operators).await;
-        lab.cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
         let replica = (1..=3).find(|id| *id != leader).expect("there are three");
         (Fixture { lab, browser: Browser::open("fr").await, replica }, leader)
     }

@@ -27,7 +27,6 @@ impl Fixture {
         let origin = layout.url(2).replace("127.0.0.1", "localhost");
         let cluster =
             Cluster::start_layout(layout, &[("REMPART_PUBLIC_URL", &origin)]).await.expect("a cluster");
-        cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
         let operator = cluster.client(1, "operator").expect("a client");
         Fixture { browser: Browser::open("en").await, operator, origin, cluster, dir }
     }

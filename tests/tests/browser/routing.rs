@@ -20,7 +20,6 @@ async fn web_console_manages_nat_gateways_and_routes() {
     let axe = format!("{}/axe.min.js", run_web_script(&["library", "axe-core"]));
     let axe = std::fs::read_to_string(axe).expect("axe-core");
     let fixture = Fixture { lab: Lab::open(1).await, browser: Browser::open("en").await, replica: 1 };
-    fixture.lab.cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
     let launch = json!({ "image": "tiny", "sizeGB": 1, "stopped": true });
     let launch: Launch = serde_json::from_value(launch).expect("a request");
     let launch = Workflow::Launch(launch.into());

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rempart_api::client::Client;
 use rempart_api::{Kind, StringMap, Urn, Verbs};
-use rempart_model::{ClusterVersion, PutCommand, Spec};
+use rempart_model::{PutCommand, Spec};
 use rempart_tests::Cluster;
 use serde_json::json;
 use uuid::Uuid;
@@ -73,7 +73,6 @@ async fn run_seed(seed: u64, length: usize, by_spec: bool, exercised: &mut Cover
     let robot = AccountKey::new();
     let tokens = callers::tokens(&cluster.layout, &robot);
     let wire = HttpDriver::new(&cluster, &tokens, by_spec);
-    cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
     let founded = catalogue(&cluster.client(1, OPERATOR).expect("a client")).await;
     let mut model = Model::founded(founded, &tokens, &robot.x, &wire.url);
     let mut rng = SeededRng::new(seed);

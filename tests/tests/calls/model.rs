@@ -9,8 +9,8 @@ use rempart_api::{Kind, ProblemType, StringMap, Timestamp, Urn, Verbs};
 use rempart_model::{
     Answer, ClusterVersion, Command, DeleteCommand, ENVELOPE_FORMAT, Envelope, FoundCommand, HostAction,
     HostCommand, Object, Outcome, PowerAction, PowerCommand, PutCommand, Refusal, RefusalClass,
-    RevertCommand, Spec, SpecErrorKind, State, UpgradeCommand, VerbSet, ViewOptions, Visibility,
-    check_references, check_ssh_keys, system_roles, view, view_context, view_in,
+    RevertCommand, Spec, SpecErrorKind, State, VerbSet, ViewOptions, Visibility, check_references,
+    check_ssh_keys, system_roles, view, view_context, view_in,
 };
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -155,14 +155,10 @@ impl Model {
             region: "local".to_owned(),
             zones: vec!["a".to_owned(), "b".to_owned()],
             catalogue,
+            version: Some(ClusterVersion::NEWEST),
         };
         let outcome = model.apply("system", Command::Found(founding));
         assert_eq!(outcome, Ok(Answer::Done));
-        while model.state.core().version < ClusterVersion::NEWEST {
-            let version = model.state.core().version.next();
-            let outcome = model.apply("system", Command::Upgrade(UpgradeCommand { version }));
-            assert_eq!(outcome, Ok(Answer::Done));
-        }
         model
     }
 

@@ -1,6 +1,5 @@
 //! Tests creating and changing single resources without a file, and that files are applied exactly as written or not at all.
 
-use rempart_model::ClusterVersion;
 use serde_json::{Value, json};
 
 use super::{CliUser, Fixture, NOT_FOUND, REFUSED, USAGE, check_failure};
@@ -17,7 +16,6 @@ fn names(user: &CliUser, line: &str) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn single_commands_create_and_update_resources() {
     let fixture = Fixture::open().await;
-    fixture.cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
     let (alice, operator) = (fixture.user("alice"), fixture.user("operator"));
     alice.fails(NOT_FOUND, "create volume data --size-gb 1", &["rempart list workspaces"]);
     alice.fails(NOT_FOUND, "run one --image disk", &["workspace \"demo\"", "--create-workspace"]);

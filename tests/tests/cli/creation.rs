@@ -1,7 +1,6 @@
 //! Tests that a create never overwrites an existing resource or the shared tenant.
 
 use rempart_api::{Kind, Urn};
-use rempart_model::ClusterVersion;
 use serde_json::json;
 
 use super::{Fixture, REFUSED, check_failure};
@@ -9,7 +8,6 @@ use super::{Fixture, REFUSED, check_failure};
 #[tokio::test(flavor = "multi_thread")]
 async fn create_only_never_overwrites() {
     let fixture = Fixture::open().await;
-    fixture.cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
     let (alice, operator) = (fixture.user("alice"), fixture.user("operator"));
     assert_eq!(alice.pipes("metadata: {kind: workspace, name: demo}", "apply -f -").code, Some(0));
 

@@ -1,6 +1,5 @@
 //! The CLI shows the default SKUs, effective rules and disk serials that the server reports.
 
-use rempart_model::ClusterVersion;
 use serde_json::{Value, json};
 
 use super::networks::{cell, json_of};
@@ -14,7 +13,6 @@ fn apply(user: &CliUser, document: &Value) {
 #[tokio::test(flavor = "multi_thread")]
 async fn cli_shows_enforced_settings() {
     let fixture = Fixture::open().await;
-    fixture.cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
     let alice = fixture.user("alice");
     alice.succeeds("create workspace demo");
     std::fs::write(alice.home.join("disk.raw"), vec![1; 1 << 20]).expect("written");

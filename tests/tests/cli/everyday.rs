@@ -3,7 +3,6 @@
 
 use rempart_api::portability::SERIAL;
 use rempart_api::protection::DELETION_PROTECTION;
-use rempart_model::ClusterVersion;
 use serde_json::{Value, json};
 
 use super::networks::{cell, json_of};
@@ -15,7 +14,6 @@ const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEYwoPhjPYv0GMhyOWGcTzhYQ
 #[tokio::test(flavor = "multi_thread")]
 async fn everyday_commands_change_resources() {
     let fixture = Fixture::open().await;
-    fixture.cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
     let alice = fixture.user("alice");
     apply(
         &fixture.user("operator"),

@@ -7,7 +7,6 @@ mod documented;
 mod enforced;
 mod everyday;
 mod https;
-mod legacy;
 mod limits;
 mod migration;
 mod networks;

@@ -1,7 +1,6 @@
 //! Tests `resize` and `rebuild` of a running guest: it is not shut down needlessly, and its new boot volume is treated like the old
 //! one.
 
-use rempart_model::ClusterVersion;
 use rempart_tests::Lab;
 use serde_json::{Value, json};
 
@@ -19,7 +18,6 @@ pub(super) fn apply(user: &CliUser, text: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn resize_and_rebuild_keep_related_resources() {
     let lab = Lab::open(1).await;
-    lab.cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
     let dir = tempfile::tempdir().expect("a directory");
     let [alice, operator] = ["alice", "operator"].map(|name| {
         let user = CliUser::at(&dir.path().join(name));

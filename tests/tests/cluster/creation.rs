@@ -1,7 +1,7 @@
 //! Tests `if-none-match: *`: concurrent create-only requests at any controllers create a resource exactly once.
 
 use rempart_api::{Kind, ProblemType, StringMap};
-use rempart_model::{ClusterVersion, Spec};
+use rempart_model::Spec;
 use rempart_proto::raft::v1::Payload;
 use rempart_proto::raft::v1::leader_client::LeaderClient;
 use serde_json::{Value, json};
@@ -17,7 +17,6 @@ const CALLERS: usize = 6;
 
 /// All callers but one learn that the resource exists, and change nothing.
 pub(crate) async fn concurrent_creates_have_one_winner(bench: &Fixture) {
-    bench.cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
     let mut creates = JoinSet::new();
     for caller in 0..CALLERS {
         let client = bench.cluster.client(1 + caller % 3, "alice").expect("a client");

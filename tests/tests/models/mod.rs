@@ -9,7 +9,6 @@ use std::sync::atomic::Ordering;
 
 use rempart_api::client::Goal;
 use rempart_api::{Kind, Urn};
-use rempart_model::ClusterVersion;
 use rempart_tests::{has_own_network, sha256_of, stdout_of, tenant_command, until};
 use serde_json::{Value, json};
 
@@ -19,9 +18,7 @@ use hub::{COMMIT, Hub, model_file};
 async fn cluster(replicas: usize, grace_seconds: &str) -> Fixture {
     let settings =
         [("REMPART_DOWNLOAD_NETWORKS", "127.0.0.2/32"), ("REMPART_BLOB_GRACE_SECONDS", grace_seconds)];
-    let fixture = Fixture::open(replicas, &settings).await;
-    fixture.cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
-    fixture
+    Fixture::open(replicas, &settings).await
 }
 
 fn as_tenant(fixture: &Fixture, line: &str) -> Command {

@@ -25,7 +25,6 @@ async fn fixture(settings: &[(&'static str, &str)]) -> Fixture {
     std::fs::write(&file, text).expect("written");
     let settings = [&[("REMPART_OIDC_ISSUERS", file.to_str().expect("UTF-8"))], settings].concat();
     let cluster = Cluster::start_with(&dir.path().join("c"), 1, &settings).await.expect("a cluster");
-    cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
     Fixture { _dir: dir, cluster, provider }
 }
 

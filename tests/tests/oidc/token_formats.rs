@@ -42,7 +42,6 @@ async fn common_token_formats_are_accepted_and_errors_name_the_setting() {
 
     // The maximum subject length in OpenID Connect.
     let long = "s".repeat(255);
-    lab.cluster.wait_for_version(3).await;
     let operator = lab.cluster.client(1, "operator").expect("a client");
     let tenant = json!({ "spec": { "owners": [format!("corp:{long}")] } });
     operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");

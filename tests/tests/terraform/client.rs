@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use rempart_api::client::Client;
 use rempart_api::{Kind, Urn};
-use rempart_model::ClusterVersion;
 use rempart_terraform::protocol::attribute_path::step::Selector;
 use rempart_terraform::protocol::diagnostic::Severity;
 use rempart_terraform::protocol::provider_client::ProviderClient;
@@ -195,7 +194,6 @@ pub(crate) async fn fixture() -> Fixture {
 pub(crate) async fn fixture_with(replicas: usize) -> Fixture {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let cluster = Cluster::start(&dir.path().join("c"), replicas).await.expect("a cluster");
-    cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
     let operator = cluster.client(1, "operator").expect("a client");
     let tenant = json!({ "spec": { "owners": ["alice"] } });
     operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");

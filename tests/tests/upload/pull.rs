@@ -9,7 +9,6 @@ use std::sync::atomic::Ordering;
 
 use rempart_api::client::Goal;
 use rempart_api::{Kind, Urn};
-use rempart_model::ClusterVersion;
 use rempart_tests::{has_own_network, sha256_of, stdout_of, tenant_command, until};
 use serde_json::{Value, json};
 
@@ -22,7 +21,6 @@ async fn start(replicas: usize, networks: &'static str) -> (Arc<Mirror>, Fixture
     let catalogue = mirror.catalogue(dir.path());
     let fixture =
         Fixture::open(replicas, &[(networks, NETWORK), ("REMPART_IMAGE_CATALOGUE", &catalogue)]).await;
-    fixture.cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
     (mirror, fixture)
 }
 

@@ -19,7 +19,6 @@ const WORKSPACES: &str = "/providers/seca.workspace/v1/tenants/acme/workspaces";
 
 async fn cluster(dir: &tempfile::TempDir, replicas: usize, settings: &[(&'static str, &str)]) -> Cluster {
     let cluster = Cluster::start_with(&dir.path().join("c"), replicas, settings).await.expect("a cluster");
-    cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
     let operator = cluster.client(1, "operator").expect("a client");
     let tenant = json!({ "spec": { "owners": ["alice"] } });
     operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");

@@ -276,6 +276,7 @@ impl Tx {
         for entry in &founding.catalogue {
             self.put(entry)?;
         }
+        self.raise_version(founding.version.unwrap_or_default());
         Ok(Answer::Done)
     }
 

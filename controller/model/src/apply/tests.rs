@@ -13,5 +13,4 @@ use crate::Envelope;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::*;
 use crate::core::refusal::RefusalClass;
-use crate::core::version::ClusterVersion;
 use crate::fixture::*;

@@ -32,6 +32,7 @@ use uuid::Uuid;
 use super::object::{MigrationTraits, OffCause};
 use super::spec::Spec;
 use super::transition::Step;
+use super::version::ClusterVersion;
 pub use addresses::HostAddressesCommand;
 pub use audit::{AuditCommand, AuditState, RefusedCall};
 pub use backups::ScheduleCommand;
@@ -158,6 +159,9 @@ pub struct FoundCommand {
     /// The shared tenant and its first SKUs.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub catalogue: Vec<PutCommand>,
+    /// The cluster version to begin with; absent for the first.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub version: Option<ClusterVersion>,
 }
 
 /// See [`Command::Put`] and [`Command::Create`].

@@ -8,12 +8,9 @@
 //! The version rises by one at a time and never falls: data written at a version stays in logs, rows and snapshots permanently, and
 //! a program that does not know the version halts there.
 //!
-//! Every release runs clusters of every earlier version, so data from any release opens and is upgraded step by step: a controller
-//! that was off for years, or an old backup, needs no intermediate release. This costs little, because version checks must stay in
-//! the code anyway: replay applies old entries with their original semantics.
-//!
-//! Running controllers of two releases side by side also requires compatible calls between them. That is supported and tested for
-//! consecutive releases (`docs/operating/cluster.md`).
+//! A release serves only [`ClusterVersion::OLDEST_SERVED`] and its successor, so only `apply` knows the earlier versions: it replays
+//! old entries with their original semantics. At an earlier version, controllers offer nothing but cluster management, and raise the
+//! version step by step. A controller that was off for years, or an old backup, therefore needs no intermediate release.
 //!
 //! | version | adds |
 //! |---|---|
@@ -45,8 +42,8 @@ pub struct ClusterVersion(pub u32);
 impl ClusterVersion {
     /// The version of clusters that predate versioning.
     pub const FIRST: ClusterVersion = ClusterVersion(1);
-    /// The oldest version that this program can run. Always the first, so that stored data of every release opens.
-    pub const OLDEST: ClusterVersion = Self::FIRST;
+    /// The oldest version at which this program serves tenants and hosts: that of the last release.
+    pub const OLDEST_SERVED: ClusterVersion = ClusterVersion(6);
     /// The newest version that this program knows.
     pub const NEWEST: ClusterVersion = ClusterVersion(7);
 
@@ -54,34 +51,34 @@ impl ClusterVersion {
     pub(crate) const WITH_FAILURE_TIMES: ClusterVersion = ClusterVersion(2);
 
     /// The first version that records hosts' disk usage and the last desired state of orphans.
-    pub const WITH_DISK_USAGE: ClusterVersion = ClusterVersion(3);
+    pub(crate) const WITH_DISK_USAGE: ClusterVersion = ClusterVersion(3);
 
     /// The first version at which networks carry packets.
-    pub const WITH_NETWORKS: ClusterVersion = ClusterVersion(3);
+    pub(crate) const WITH_NETWORKS: ClusterVersion = ClusterVersion(3);
 
     /// The first version with [`Command::Instance`].
-    pub const WITH_INSTANCE_ACTIONS: ClusterVersion = ClusterVersion(3);
+    pub(crate) const WITH_INSTANCE_ACTIONS: ClusterVersion = ClusterVersion(3);
 
     /// The first version at which guests get, and can upgrade to, the newest hardware that their zone's hosts support.
-    pub const WITH_GUEST_HARDWARE: ClusterVersion = ClusterVersion(3);
+    pub(crate) const WITH_GUEST_HARDWARE: ClusterVersion = ClusterVersion(3);
 
     /// The first version that accepts subjects as long as OpenID Connect allows.
     pub(crate) const WITH_LONG_SUBJECTS: ClusterVersion = ClusterVersion(3);
 
     /// The first version with [`Command::Create`].
-    pub const WITH_CREATE: ClusterVersion = ClusterVersion(3);
+    pub(crate) const WITH_CREATE: ClusterVersion = ClusterVersion(3);
 
     /// The first version with hot-unplug of volumes.
     pub const WITH_HOT_UNPLUG: ClusterVersion = ClusterVersion(3);
 
     /// The first version with snapshots and backups.
-    pub const WITH_SNAPSHOTS: ClusterVersion = ClusterVersion(3);
+    pub(crate) const WITH_SNAPSHOTS: ClusterVersion = ClusterVersion(3);
 
     /// The first at which backups are stored in format 2, and their targets are probed.
-    pub const WITH_BACKUP_GENERATIONS: ClusterVersion = ClusterVersion(4);
+    pub(crate) const WITH_BACKUP_GENERATIONS: ClusterVersion = ClusterVersion(4);
 
     /// The first at which volumes can be encrypted.
-    pub const WITH_ENCRYPTION: ClusterVersion = ClusterVersion(3);
+    pub(crate) const WITH_ENCRYPTION: ClusterVersion = ClusterVersion(3);
 
     /// The first at which a storage SKU can limit its volumes.
     pub(crate) const WITH_VOLUME_LIMITS: ClusterVersion = ClusterVersion(3);
@@ -89,14 +86,11 @@ impl ClusterVersion {
     /// The first version with storage pools.
     pub(crate) const WITH_POOLS: ClusterVersion = ClusterVersion(3);
 
-    /// The first version at which controllers accept browser sessions.
-    pub const WITH_SESSIONS: ClusterVersion = ClusterVersion(3);
-
     /// The first at which a new volume, NIC or instance can take over the identity of an exported one.
     pub const WITH_GUEST_IDENTITY: ClusterVersion = ClusterVersion(4);
 
     /// The first at which an upload to an encrypted volume is stored encrypted.
-    pub const WITH_ENCRYPTED_UPLOADS: ClusterVersion = ClusterVersion(4);
+    pub(crate) const WITH_ENCRYPTED_UPLOADS: ClusterVersion = ClusterVersion(4);
 
     /// The first at which restoring a snapshot checks the attachments of its volumes and restores the instance-id.
     pub(crate) const WITH_CHECKED_RESTORES: ClusterVersion = ClusterVersion(4);
@@ -111,142 +105,137 @@ impl ClusterVersion {
     pub(crate) const WITH_DEFAULT_SKUS: ClusterVersion = ClusterVersion(4);
 
     /// The first at which hosts report their addresses on the external network, and address pools skip them.
-    pub const WITH_HOST_ADDRESSES: ClusterVersion = ClusterVersion(4);
+    pub(crate) const WITH_HOST_ADDRESSES: ClusterVersion = ClusterVersion(4);
 
     /// The failures that `apply` itself stores have their current wording. The text is part of the digest.
-    pub const WITH_REWORDED_FAILURES: ClusterVersion = ClusterVersion(4);
+    pub(crate) const WITH_REWORDED_FAILURES: ClusterVersion = ClusterVersion(4);
 
     /// The first at which a host's reboot is recorded in the history of its instances.
     pub(crate) const WITH_REBOOT_HISTORY: ClusterVersion = ClusterVersion(4);
 
     /// The first with [`Command::Batch`], owners, deletion protection, and the settings of an instance in its backups.
-    pub const WITH_WORKFLOWS: ClusterVersion = ClusterVersion(4);
+    pub(crate) const WITH_WORKFLOWS: ClusterVersion = ClusterVersion(4);
 
     /// The first at which backup schedules have a time of day and calendar retention.
     pub(crate) const WITH_CALENDAR_SCHEDULES: ClusterVersion = ClusterVersion(4);
 
     /// The first with migrations and drains.
-    pub const WITH_MIGRATIONS: ClusterVersion = ClusterVersion(4);
+    pub(crate) const WITH_MIGRATIONS: ClusterVersion = ClusterVersion(4);
 
     /// The first with fences, and the failover priority of instances.
-    pub const WITH_FAILOVER: ClusterVersion = ClusterVersion(4);
+    pub(crate) const WITH_FAILOVER: ClusterVersion = ClusterVersion(4);
 
     /// The first at which a refused adoption gives the host's reason for withholding the orphan.
     pub(crate) const WITH_WITHHELD_ORPHANS: ClusterVersion = ClusterVersion(5);
 
     /// The first with preflight checks, locked volumes, and migrations that time out or await the restart of their guest.
-    pub const WITH_SAFE_DRAINS: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_SAFE_DRAINS: ClusterVersion = ClusterVersion(5);
 
     /// The first that records why an unreachable host is not fenced.
-    pub const WITH_FENCE_OBSTACLES: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_FENCE_OBSTACLES: ClusterVersion = ClusterVersion(5);
 
     /// The first that extends a fence to the addresses that its host reports later.
-    pub const WITH_GROWING_FENCES: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_GROWING_FENCES: ClusterVersion = ClusterVersion(5);
 
     /// The first in which a recovered volume can return to its old file, and a quarantined copy blocks no recovery.
-    pub const WITH_RECOVERY_UNDO: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_RECOVERY_UNDO: ClusterVersion = ClusterVersion(5);
 
     /// The first in which an unchanged password requests a new check of a failing BMC.
-    pub const WITH_BMC_RETRIES: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_BMC_RETRIES: ClusterVersion = ClusterVersion(5);
 
     /// The first that records the uid of a part's owner, and of a backup's schedule and instance.
-    pub const WITH_OWNER_UIDS: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_OWNER_UIDS: ClusterVersion = ClusterVersion(5);
 
     /// The first in which the backups that a shorter retention releases stay for a grace period.
-    pub const WITH_RETENTION_GRACE: ClusterVersion = ClusterVersion(5);
-
-    /// The first in which a PUT can keep the settings that it omits.
-    pub const WITH_KEPT_SETTINGS: ClusterVersion = ClusterVersion(rempart_api::settings::SINCE);
+    pub(crate) const WITH_RETENTION_GRACE: ClusterVersion = ClusterVersion(5);
 
     /// The first in which a protected instance keeps its boot volume, whatever the requests.
-    pub const WITH_PROTECTED_BOOT_VOLUMES: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_PROTECTED_BOOT_VOLUMES: ClusterVersion = ClusterVersion(5);
 
     /// The first in which a volume can be deleted as soon as its backup is stored.
-    pub const WITH_DELETION_AFTER_BACKUP: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_DELETION_AFTER_BACKUP: ClusterVersion = ClusterVersion(5);
 
     /// The first in which a backup saves the extensions and disk buses of its instance.
-    pub const WITH_SAVED_EXTENSIONS: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_SAVED_EXTENSIONS: ClusterVersion = ClusterVersion(5);
 
     /// The first with [`BatchStep::RollBack`].
-    pub const WITH_RESTORES_IN_PLACE: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_RESTORES_IN_PLACE: ClusterVersion = ClusterVersion(5);
 
     /// The first version with `Command::Network`: the network policy, and the servers' reports for it.
-    pub const WITH_NETWORK_POLICY: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_NETWORK_POLICY: ClusterVersion = ClusterVersion(5);
 
     /// The first version that refuses the overlaps in which an accepted request could be lost.
-    pub const WITH_CORRECTED_CONFLICTS: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_CORRECTED_CONFLICTS: ClusterVersion = ClusterVersion(5);
 
     /// The first version with model endpoints, their provider in roles, and reports on managed services.
-    pub const WITH_MODEL_ENDPOINTS: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_MODEL_ENDPOINTS: ClusterVersion = ClusterVersion(5);
 
     /// The first in which a migration's target can still take over if it returns while its recovery waits.
-    pub const WITH_TAKEOVER_DURING_RECOVERY: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_TAKEOVER_DURING_RECOVERY: ClusterVersion = ClusterVersion(5);
 
     /// The first version with GPUs in SKUs, quotas, hosts' reports and guests' hardware.
-    pub const WITH_GPUS: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_GPUS: ClusterVersion = ClusterVersion(5);
     /// Images with a source file, and `Command::Download`.
     pub const WITH_IMAGE_DOWNLOADS: ClusterVersion = ClusterVersion(5);
     /// Audit rows record what a PUT has changed.
-    pub const WITH_AUDIT_CHANGES: ClusterVersion = ClusterVersion(5);
-    /// The first version with load balancers and certificates, their providers in roles, their quota, and the health of their members.
-    pub const WITH_LOAD_BALANCERS: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_AUDIT_CHANGES: ClusterVersion = ClusterVersion(5);
     /// The first version with NAT gateways, their provider in roles, their quota, and routes to them.
-    pub const WITH_NAT_GATEWAYS: ClusterVersion = ClusterVersion(5);
+    pub(crate) const WITH_NAT_GATEWAYS: ClusterVersion = ClusterVersion(5);
 
     /// The first version in which requests, placements and moves respect the features of each host's agent.
-    pub const WITH_AGENT_GATE: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_AGENT_GATE: ClusterVersion = ClusterVersion(6);
 
     /// The first version with the routes of load balancers, their protocols towards members, and a result for each health check.
-    pub const WITH_BALANCER_ROUTES: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_BALANCER_ROUTES: ClusterVersion = ClusterVersion(6);
 
     /// The first version in which a replaced certificate is served until its successor is ready.
-    pub const WITH_RETAINED_CERTIFICATES: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_RETAINED_CERTIFICATES: ClusterVersion = ClusterVersion(6);
 
     /// The first version that records the challenges of an order, and the times that a certificate authority asks for.
-    pub const WITH_SHARED_ACME_ACCOUNT: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_SHARED_ACME_ACCOUNT: ClusterVersion = ClusterVersion(6);
 
     /// The first version that records sessions, so that they can be listed and ended.
-    pub const WITH_RECORDED_SESSIONS: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_RECORDED_SESSIONS: ClusterVersion = ClusterVersion(6);
 
     /// The first version with `Command::Member`.
-    pub const WITH_MEMBER_INVITATIONS: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_MEMBER_INVITATIONS: ClusterVersion = ClusterVersion(6);
 
     /// The first version in which emulated guests get x86-64-v2, which Enterprise Linux 9 needs.
-    pub const WITH_EMULATED_X86_64_V2: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_EMULATED_X86_64_V2: ClusterVersion = ClusterVersion(6);
 
     /// The first version that sizes a model endpoint by its context, and rolls back a change that fails.
-    pub const WITH_ENDPOINT_ROLLOUTS: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_ENDPOINT_ROLLOUTS: ClusterVersion = ClusterVersion(6);
 
     /// The first version in which a model endpoint can have GPUs.
-    pub const WITH_GPU_ENDPOINTS: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_GPU_ENDPOINTS: ClusterVersion = ClusterVersion(6);
     /// The first version in which a model endpoint can have an automatic certificate.
-    pub const WITH_ENDPOINT_DOMAINS: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_ENDPOINT_DOMAINS: ClusterVersion = ClusterVersion(6);
     /// The first version in which a model can have a token for its hub.
-    pub const WITH_HUB_TOKENS: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_HUB_TOKENS: ClusterVersion = ClusterVersion(6);
     /// The first version in which hosts track the changes to volume files, and report the read statistics of backups.
-    pub const WITH_CHANGE_TRACKING: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_CHANGE_TRACKING: ClusterVersion = ClusterVersion(6);
     /// The first version in which an instance can have a CD drive.
-    pub const WITH_CD_DRIVES: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_CD_DRIVES: ClusterVersion = ClusterVersion(6);
     /// The first version with a rescue mode for instances.
-    pub const WITH_RESCUE_MODE: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_RESCUE_MODE: ClusterVersion = ClusterVersion(6);
     /// The first version in which an instance can have a hardware profile, a hardware revision, a watchdog and an SMBIOS UUID.
-    pub const WITH_HARDWARE_PROFILES: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_HARDWARE_PROFILES: ClusterVersion = ClusterVersion(6);
     /// The first version in which a volume can have a TPM.
-    pub const WITH_TPMS: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_TPMS: ClusterVersion = ClusterVersion(6);
     /// The first version with provider networks, and the hosts' reports on their links to them.
-    pub const WITH_PROVIDER_NETWORKS: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_PROVIDER_NETWORKS: ClusterVersion = ClusterVersion(6);
     /// The first version in which an upload can stream into a volume on its host.
-    pub const WITH_VOLUME_UPLOADS: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_VOLUME_UPLOADS: ClusterVersion = ClusterVersion(6);
     /// The first version that meters resources, and whose control plane backups contain usage records.
-    pub const WITH_METERING: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_METERING: ClusterVersion = ClusterVersion(6);
     /// The first version that has notification channels.
-    pub const WITH_NOTIFICATIONS: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_NOTIFICATIONS: ClusterVersion = ClusterVersion(6);
     /// The first version that has the object gateway and its accounts.
-    pub const WITH_OBJECT_STORAGE: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_OBJECT_STORAGE: ClusterVersion = ClusterVersion(6);
     /// The first version whose audit trail has refused requests and checkpoints, and can be streamed.
-    pub const WITH_AUDIT_TREE: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_AUDIT_TREE: ClusterVersion = ClusterVersion(6);
     /// The first version that tells a tenant to wait for a copy that cannot be attached yet.
-    pub const WITH_UNFINISHED_COPIES: ClusterVersion = ClusterVersion(6);
+    pub(crate) const WITH_UNFINISHED_COPIES: ClusterVersion = ClusterVersion(6);
 
     /// The first version at which a change of a NIC's secondary addresses cannot move the router of a running guest.
     pub(crate) const WITH_STABLE_ROUTERS: ClusterVersion = ClusterVersion(7);
@@ -276,6 +265,8 @@ impl ClusterVersion {
     pub(crate) const WITH_SAFEST_BACKUPS: ClusterVersion = ClusterVersion(7);
     /// Tokens stay revoked when their revocation is deleted.
     pub(crate) const WITH_FINAL_REVOCATIONS: ClusterVersion = ClusterVersion(7);
+    /// The first version that the founding of a cluster can name.
+    pub const WITH_VERSIONED_FOUNDING: ClusterVersion = ClusterVersion(7);
 
     /// Returns the next version.
     #[must_use]
@@ -297,14 +288,14 @@ impl ClusterVersion {
                 "the cluster is at version {self}, which needs a release after {}; this one supports versions {} to {}. Install the \
                  release that the other controllers run",
                 env!("CARGO_PKG_VERSION"),
-                Self::OLDEST,
+                Self::FIRST,
                 Self::NEWEST
             ));
         }
-        if self < Self::OLDEST {
+        if self < Self::FIRST {
             return Err(format!(
                 "the cluster version {self} is invalid: the lowest version that any release writes is {}; restore a backup",
-                Self::OLDEST
+                Self::FIRST
             ));
         }
         Ok(())
@@ -324,6 +315,11 @@ impl std::fmt::Display for ClusterVersion {
 }
 
 impl State {
+    /// Returns whether the cluster serves tenants and hosts. Until then, it only raises its version.
+    pub fn is_served(&self) -> bool {
+        self.core.version >= ClusterVersion::OLDEST_SERVED
+    }
+
     /// Checks that the cluster version is at least `since`.
     ///
     /// # Errors

@@ -15,7 +15,6 @@ use crate::core::object::{InternetAccess, Object};
 use crate::core::planner::lookup::{inside, invalid, named, relative, workspace_of};
 use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::{Refusal, RefusalClass};
-use crate::core::version::ClusterVersion;
 
 /// The destination of an isolated network's only route, since a route table needs one. The block is reserved for documentation.
 pub(crate) const NOWHERE: &str = "192.0.2.0/32";
@@ -118,11 +117,9 @@ impl Plan<Delete, NetworkSpec> for Planner<'_> {
     fn plan(&mut self, urn: &Urn, _request: &Delete) -> Result<(), Refusal> {
         let network = self.state().get(urn).cloned().ok_or_else(|| Refusal::not_found(urn))?;
         let state = self.state().clone();
-        let has_uids = state.core().version >= ClusterVersion::WITH_OWNER_UIDS;
-        // The CLI of 0.2.0 and older exports still create networks without a record, always with all three parts.
-        let unrecorded = Some(state.unrecorded_parts(urn))
-            .filter(|parts| !has_uids || parts.len() == 3)
-            .unwrap_or_default();
+        // The exports of early releases create networks without a record, always with all three parts.
+        let unrecorded =
+            Some(state.unrecorded_parts(urn)).filter(|parts| parts.len() == 3).unwrap_or_default();
         for kind in [Kind::Subnet, Kind::RouteTable] {
             // These cannot outlive their network, so any owner shows that they were created with this one.
             let is_part = |part: &&Arc<Object>| part.owner().is_some() || unrecorded.contains(&part.as_ref());

@@ -368,8 +368,7 @@ fn disks_keep_slots_and_serials_across_attachments() {
 
 /// A running instance with volume `data`, at this cluster version.
 fn running_with_data(version: u32) -> World {
-    let mut world = World::with_running_instance();
-    world.upgrade(version);
+    let mut world = World::at(version).with_running_instance();
     world.created(&volume("data"), volume_spec(1));
     world.updated(&instance("vm"), instance_with("boot", data_volumes(&["data"])));
     world.report("h1");

@@ -46,7 +46,6 @@ fn populated() -> (World, Vec<Urn>) {
     world.created(&image, json!({"blockStorageRef": source, "cpuArchitecture": "amd64"}));
     let mut urns =
         vec![workspace("w1"), instance("vm"), volume("boot"), network, gateway, table, subnet, image];
-    world.upgrade(4);
     let key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f";
     world.created(&Urn::in_tenant(Kind::SshKey, "t1", "k"), json!({"publicKey": key}));
     urns.extend([
@@ -79,7 +78,6 @@ fn populated() -> (World, Vec<Urn>) {
     world.created(&quota, json!({"quota": {"instances": 3}}));
     urns.extend([quota, role, assignment, Urn::in_tenant(Kind::Role, "t1", "seca.admin")]);
     let snapshot = in_w1(Kind::Snapshot, "snap");
-    world.upgrade(3);
     world.created(&snapshot, json!({"blockStorageRef": "block-storages/boot"}));
     world.report("h1");
     let (target, backup) = (Urn::global(Kind::BackupTarget, "main"), in_w1(Kind::Backup, "backup"));
@@ -96,7 +94,6 @@ fn populated() -> (World, Vec<Urn>) {
         &bucket,
         json!({"place": "s3://bucket", "endpoint": "https://e", "accessKeyId": "a", "secretAccessKey": "s"}),
     );
-    world.upgrade(4);
     for host in ["h1", "h2"] {
         world.join(host, "a", migrating_host());
     }
@@ -111,7 +108,6 @@ fn populated() -> (World, Vec<Urn>) {
         Urn::in_tenant(Kind::StorageSku, "t1", "rd100"),
         Urn::in_tenant(Kind::NetworkSku, "t1", "n1k"),
     ]);
-    world.upgrade(5);
     let model = Urn::global(Kind::Model, "m");
     world.created(&model, json!({"sha256": "a".repeat(64), "license": "mit"}));
     let (uid, detail) = (world.get(&model).uid, stored_model("a"));
@@ -134,7 +130,6 @@ fn populated() -> (World, Vec<Urn>) {
         &in_w1(Kind::NatGateway, "nat"),
         json!({"nicRef": "nat", "publicIpRef": "nat", "zone": "a"}),
     );
-    world.upgrade(6);
     let office = Urn::global(Kind::ProviderNetwork, "office");
     world.created(&office, json!({"interface": "br0", "cidr": {"ipv4": "192.0.2.0/24"}}));
     let prices = Urn::global(Kind::PriceList, "p");

@@ -192,6 +192,7 @@ fn samples() -> Vec<Envelope> {
             region: "eu-1".into(),
             zones: vec!["a".into(), "b".into()],
             catalogue: vec![put(Urn::global(Kind::Tenant, "public"), tenant())],
+            version: None,
         }),
         Command::Put(Box::new(put(
             Urn::global(Kind::Region, "eu-1"),
@@ -439,6 +440,13 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::recovery::commands())
         .chain(crate::schedules::commands())
         .chain(crate::grants::commands())
+        .chain([Command::Found(FoundCommand {
+            cluster_id: uuid(3),
+            region: "eu-1".into(),
+            zones: vec!["a".into()],
+            catalogue: Vec::new(),
+            version: Some(ClusterVersion(7)),
+        })])
         .map(envelope)
         .collect()
 }

@@ -260,6 +260,7 @@ impl Script {
             region: "eu-1".into(),
             zones,
             catalogue,
+            version: None,
         }));
         self.host_seen("h1");
         self.put(Urn::global(Kind::Tenant, "t1"), json!({"owners": ["alice@example.eu"]}));

@@ -96,7 +96,8 @@ impl World {
         ];
         let catalogue = catalogue.into_iter().map(|(urn, spec)| world.put_command(urn, spec)).collect();
         let zones = vec!["a".to_owned(), "b".to_owned()];
-        let founding = FoundCommand { cluster_id: world.mint(), region: "eu-1".into(), zones, catalogue };
+        let founding =
+            FoundCommand { cluster_id: world.mint(), region: "eu-1".into(), zones, catalogue, version: None };
         world.propose(Command::Found(founding)).unwrap();
         for tenant in ["t1", "t2"] {
             world.put(Urn::global(Kind::Tenant, tenant), json!({"owners": ["alice"]}));

@@ -21,6 +21,7 @@ impl Fixture {
             region: "eu-1".into(),
             zones,
             catalogue: vec![shared],
+            version: Some(rempart_model::ClusterVersion::NEWEST),
         };
         world.apply(Command::Found(founding));
         world.put(Urn::in_tenant(Kind::InstanceSku, "public", "s"), json!({"vCPU": 1, "ram": 1}));

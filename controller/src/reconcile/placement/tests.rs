@@ -26,6 +26,7 @@ impl Fixture {
             region: "eu-1".into(),
             zones,
             catalogue: vec![shared],
+            version: Some(rempart_model::ClusterVersion::NEWEST),
         }));
         world.put(Urn::in_tenant(Kind::InstanceSku, "public", "s"), json!({"vCPU": 1, "ram": 1}));
         let storage = json!({"iops": 1, "minVolumeSize": 1, "type": "local-durable"});

@@ -28,6 +28,7 @@ fn some_state() -> State {
         region: "local".to_owned(),
         zones: vec!["a".to_owned()],
         catalogue: Vec::new(),
+        version: Some(rempart_model::ClusterVersion::NEWEST),
     };
     let tenant = Spec::from(TenantSpec {
         owners: vec!["alice".to_owned()],

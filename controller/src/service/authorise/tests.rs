@@ -227,6 +227,7 @@ fn state() -> State {
         region: "local".to_owned(),
         zones: vec!["a".to_owned()],
         catalogue: vec![tenant(SHARED_TENANT, "system"), tenant("acme", OWNER), tenant("globex", NEIGHBOUR)],
+        version: Some(rempart_model::ClusterVersion::NEWEST),
     };
     let mut commands = vec![Command::Found(founding)];
     let mut roles = |kind, name: &str, spec| {

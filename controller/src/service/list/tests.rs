@@ -35,6 +35,7 @@ fn tenant(name: &str) -> Object {
         region: "local".to_owned(),
         zones: vec!["a".to_owned()],
         catalogue: vec![put.clone()],
+        version: Some(rempart_model::ClusterVersion::NEWEST),
     };
     let envelope = Envelope {
         format: ENVELOPE_FORMAT,

@@ -37,6 +37,7 @@ fn founded() -> State {
         region: "local".to_owned(),
         zones: vec!["a".to_owned()],
         catalogue: vec![put],
+        version: Some(rempart_model::ClusterVersion::NEWEST),
     });
     let mut state = State::default();
     apply(&mut state, command);

@@ -5,7 +5,7 @@ use rempart_api::{Kind, Timestamp, Urn};
 use rempart_model::{
     BackupCommand, BackupEvent, ClusterVersion, Command, DeleteCommand, DesiredObject, ENVELOPE_FORMAT,
     Envelope, FoundCommand, HostSeen, ObjectReport, PutCommand, ReportCommand, SnapshotsReport, Spec, State,
-    TakenSnapshot, UpgradeCommand, VolumeReport,
+    TakenSnapshot, VolumeReport,
 };
 use serde_json::{Value, json};
 
@@ -27,10 +27,13 @@ impl ControlPlane {
         let catalogue =
             vec![plane.put_command(Urn::global(Kind::Tenant, "public"), json!({ "owners": ["operator"] }))];
         let (region, zones) = ("r".to_owned(), vec!["a".to_owned()]);
-        plane.apply(Command::Found(FoundCommand { cluster_id: Uuid::max(), region, zones, catalogue }));
-        for version in 2..=ClusterVersion::NEWEST.0 {
-            plane.apply(Command::Upgrade(UpgradeCommand { version: ClusterVersion(version) }));
-        }
+        plane.apply(Command::Found(FoundCommand {
+            cluster_id: Uuid::max(),
+            region,
+            zones,
+            catalogue,
+            version: Some(ClusterVersion::NEWEST),
+        }));
         let report = HostReport {
             vcpus: 4,
             memory_mib: 16 << 10,

@@ -14,7 +14,7 @@ pub(crate) async fn benchmark(baseline: &Path, replicas: usize, rounds: usize, t
     for pair in 0..number("BENCH_PAIRS", 5) {
         let mut rates = [0.0; 2];
         for build in [pair % 2, 1 - pair % 2] {
-            let mut plane = ControlPlane::open_with(replicas, [None, Some(baseline)][build], &[]).await;
+            let mut plane = ControlPlane::open_with(replicas, [None, Some(baseline)][build]).await;
             plane.grow_to(10).await;
             rates[build] = create::benchmark(&plane, rounds, &mut Table::default()).await;
             plane.close();

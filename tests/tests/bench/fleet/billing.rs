@@ -1,4 +1,4 @@
-//! Measures what metering and the audit trail's Merkle tree add to a create, and the statement of a large region.
+//! Measures the statement of a large region.
 
 use std::time::{Duration, Instant};
 
@@ -10,50 +10,9 @@ use serde_json::json;
 use super::number;
 use super::plane::ControlPlane;
 use super::table::{Round, Table};
-use super::work::{self, CREATE, DELETE, DELETE_VOLUMES, PUT_VOLUMES};
+use super::work::{self, CREATE, DELETE, PUT_VOLUMES};
 
 const CLIENTS: usize = 32;
-
-/// Compares cluster version 6 with version 5, which has neither feature. They take turns, each on a new cluster.
-pub(crate) async fn overhead(replicas: usize, table: &mut Table) {
-    let mut pairs = Vec::new();
-    for pair in 0..number("BENCH_PAIRS", 5) {
-        let mut costs = [[0.0; 2]; 2];
-        for side in [pair % 2, 1 - pair % 2] {
-            costs[side] = cpu_us_per_instance(replicas, ["5", "6"][side]).await;
-        }
-        let [without, with] = costs;
-        let figures = vec![
-            ("CPU us of a create", with[0]),
-            ("ratio", with[0] / without[0]),
-            ("CPU us of a delete", with[1]),
-            ("its ratio", with[1] / without[1]),
-        ];
-        println!("  {figures:.2?}");
-        pairs.push(Round { figures, others_percent: None });
-    }
-    table.add("metering: relative to cluster version 5", &format!("{replicas} replicas, 10 hosts"), &pairs);
-}
-
-/// Returns the CPU time of the controllers and Postgres for creating an instance with its volume, and for deleting both.
-async fn cpu_us_per_instance(replicas: usize, version: &str) -> [f64; 2] {
-    let mut plane =
-        ControlPlane::open_with(replicas, None, &[("REMPART_CLUSTER_VERSION_LIMIT", version)]).await;
-    plane.grow_to(10).await;
-    let (count, mut costs) = (number("BENCH_INSTANCES", 2000), [0.0; 2]);
-    for (cost, jobs) in costs.iter_mut().zip([[PUT_VOLUMES, CREATE], [DELETE, DELETE_VOLUMES]]) {
-        let clock = plane.clock();
-        for job in jobs {
-            work::run_all(&plane, job, "m", count, CLIENTS).await;
-        }
-        assert_eq!(plane.operators[0].sign_audit_trail().await.is_ok(), version == "6");
-        clock.settled().await;
-        let usage = clock.stop();
-        *cost = (usage.controllers_ms + usage.postgres_ms) as f64 * 1000.0 / count as f64;
-    }
-    plane.close();
-    costs
-}
 
 /// Measures the statement and the export of `BENCH_STATEMENT_INSTANCES` instances, each with a volume.
 pub(crate) async fn statement(table: &mut Table) {

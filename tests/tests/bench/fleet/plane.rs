@@ -53,15 +53,11 @@ pub(crate) struct IdleCpu {
 impl ControlPlane {
     /// Starts controllers with log filter `BENCH_LOG` and no hosts, and creates tenant `acme` with workspace `w` and no quotas.
     pub(crate) async fn open(replicas: usize) -> ControlPlane {
-        ControlPlane::open_with(replicas, None, &[]).await
+        ControlPlane::open_with(replicas, None).await
     }
 
-    /// Like [`ControlPlane::open`], with the binaries in `programs` instead of the current build, and further settings.
-    pub(crate) async fn open_with(
-        replicas: usize,
-        programs: Option<&Path>,
-        more: &[(&'static str, &str)],
-    ) -> ControlPlane {
+    /// Like [`ControlPlane::open`], with the binaries in `programs` instead of the current build.
+    pub(crate) async fn open_with(replicas: usize, programs: Option<&Path>) -> ControlPlane {
         let dir = tempfile::Builder::new().prefix("rb").tempdir_in("/tmp").expect("a temporary directory");
         let log = std::env::var("BENCH_LOG").unwrap_or_else(|_| "warn,rempart_daemon=info".to_owned());
         let settings = [
@@ -71,7 +67,7 @@ impl ControlPlane {
         ];
         let mut layout = Layout::new(&dir.path().join("c"), replicas).expect("ports");
         layout.program = programs.map(|programs| programs.join("rempart-controller"));
-        let cluster = Cluster::start_layout(layout, &[&settings, more].concat()).await.expect("a cluster");
+        let cluster = Cluster::start_layout(layout, &settings).await.expect("a cluster");
         cluster.settled_version().await;
         let operators: Vec<Client> =
             (1..=replicas).map(|id| cluster.client(id, "operator").expect("a client")).collect();

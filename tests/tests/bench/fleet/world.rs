@@ -33,7 +33,13 @@ impl World {
             catalogue.push(put(urn, &json!({"vCPU": vcpus, "ram": ram_gib})));
         }
         let zones = vec!["a".to_owned(), "b".to_owned()];
-        let founding = FoundCommand { cluster_id: Uuid::now_v7(), region: "r".into(), zones, catalogue };
+        let founding = FoundCommand {
+            cluster_id: Uuid::now_v7(),
+            region: "r".into(),
+            zones,
+            catalogue,
+            version: Some(rempart_model::ClusterVersion::NEWEST),
+        };
         world.apply(Command::Found(founding));
         world.put(Urn::global(Kind::Tenant, "t"), &json!({"owners": ["alice"]}));
         world.put(Urn::in_tenant(Kind::Workspace, "t", "w"), &json!({}));

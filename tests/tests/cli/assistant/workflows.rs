@@ -1,7 +1,6 @@
 //! An assistant runs the server's workflows, with the same results over standard I/O and HTTP.
 
 use rempart_api::protection::{DELETION_PROTECTION, ON};
-use rempart_model::ClusterVersion;
 use rempart_tests::WAIT_TIMEOUT;
 use serde_json::{Value, json};
 
@@ -74,7 +73,6 @@ async fn wait_until_gone(alice: &CliUser, resource: &str) {
 
 /// Must make the cluster's first assistant calls, because the journal records only 20 per second.
 pub(super) async fn check(fixture: &Fixture, alice: &CliUser, local: &mut Assistant, url: &str) {
-    fixture.cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
     std::fs::write(alice.home.join("disk.raw"), vec![1; 1 << 20]).expect("written");
     alice.succeeds("image upload disk.raw --name disk --boot bios --initializer none");
     apply(

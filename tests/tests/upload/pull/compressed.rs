@@ -33,7 +33,6 @@ async fn files_are_decompressed_in_a_confined_process_up_to_the_limit() {
         &[("REMPART_TENANT_DOWNLOAD_NETWORKS", NETWORK), ("REMPART_DECOMPRESS_MAX_BYTES", "2097152")],
     )
     .await;
-    fixture.cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
     let pull = |name: &str, file: &[u8]| {
         mirror.put(name, file);
         format!("image pull {}/{name} --name {name} --checksum {}", mirror.url, sha256_of(file))

@@ -61,7 +61,6 @@ async fn the_proxy_is_asked_only_for_public_destinations() {
             ("SSL_CERT_FILE", &authority),
         ];
         let fixture = Fixture::open(1, &settings).await;
-        fixture.cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
         let pull = |name: &str, server: &str| {
             format!("image pull {server}/a.raw --name {name} --checksum {}", sha256_of(&file))
         };

@@ -8,7 +8,7 @@ use rempart_api::{Kind, StringMap, Timestamp, Urn};
 use rempart_model::{
     ClusterVersion, Command, DesiredInstance, DesiredNetwork, DesiredObject, DesiredRule, ENVELOPE_FORMAT,
     Envelope, FoundCommand, HostSeen, InstanceReport, NetworkCommand, ObjectReport, Outcome, Peers,
-    PowerAction, PowerCommand, PutCommand, ReportCommand, Spec, State, UpgradeCommand,
+    PowerAction, PowerCommand, PutCommand, ReportCommand, Spec, State,
 };
 use rempart_net as net;
 use serde_json::{Value, json};
@@ -38,11 +38,9 @@ impl Cloud {
             region: "eu-1".into(),
             zones: vec!["a".into()],
             catalogue,
+            version: Some(ClusterVersion::NEWEST),
         };
         cloud.apply(Command::Found(founding)).unwrap();
-        for version in 2..=ClusterVersion::NEWEST.0 {
-            cloud.apply(Command::Upgrade(UpgradeCommand { version: ClusterVersion(version) })).unwrap();
-        }
         let shared = |kind, name| Urn::in_tenant(kind, "public", name);
         let resources = [
             (shared(Kind::InstanceSku, "small"), json!({"vCPU": 1, "ram": 1})),

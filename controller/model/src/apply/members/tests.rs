@@ -8,12 +8,6 @@ use crate::{Command, StoredPasskey, UserCommand, UserEvent, WindDownCommand};
 
 const VIEWER: &str = "seca.workspace-viewer";
 
-fn world() -> World {
-    let mut world = World::hostless();
-    world.upgrade(6);
-    world
-}
-
 fn user(name: &str) -> Urn {
     Urn::global(Kind::User, name)
 }
@@ -64,7 +58,7 @@ fn accept(world: &mut World, name: &str) -> Outcome {
 
 #[test]
 fn onboarding_creates_all_or_nothing() {
-    let mut world = world();
+    let mut world = World::hostless();
     for (name, tenant, is_accepted) in
         [("carol", "t1", false), ("carol", "seca", false), ("carol", "home", true), ("carol", "other", false)]
     {
@@ -81,7 +75,7 @@ fn onboarding_creates_all_or_nothing() {
 
 #[test]
 fn the_limit_counts_accounts_for_as_long_as_they_exist() {
-    let mut world = world();
+    let mut world = World::hostless();
     assert!(invite(&mut world, "a", "typo").unwrap_err().contains("typo"));
     ["a", "b"].into_iter().try_for_each(|name| invite(&mut world, name, VIEWER)).unwrap();
     accept(&mut world, "a").unwrap();
@@ -103,7 +97,7 @@ fn the_limit_counts_accounts_for_as_long_as_they_exist() {
 #[test]
 fn an_owner_learns_nothing_about_other_accounts_and_cannot_delete_them() {
     let [absent, present] = [false, true].map(|exists| {
-        let mut world = world();
+        let mut world = World::hostless();
         if exists {
             world.created(&user("carol"), json!({"displayName": "Carol"}));
         }
@@ -119,7 +113,7 @@ fn an_owner_learns_nothing_about_other_accounts_and_cannot_delete_them() {
 
 #[test]
 fn an_existing_user_takes_the_place_of_an_unused_account_only() {
-    let mut world = world();
+    let mut world = World::hostless();
     ["a", "b"].into_iter().try_for_each(|name| invite(&mut world, name, VIEWER)).unwrap();
     accept(&mut world, "b").unwrap();
     credentials(&mut world, "b", UserEvent::Invite { digest: "b".into(), reset: true }).unwrap();
@@ -148,7 +142,7 @@ fn an_existing_user_takes_the_place_of_an_unused_account_only() {
 
 #[test]
 fn an_invitation_in_a_restored_backup_is_shown_as_expired() {
-    let mut world = world();
+    let mut world = World::hostless();
     invite(&mut world, "a", VIEWER).unwrap();
     world.restore(&world.state.clone());
     let (status, now) = (world.status(&user("a")), json!(world.state.core.clock));
@@ -160,7 +154,7 @@ fn an_invitation_in_a_restored_backup_is_shown_as_expired() {
 
 #[test]
 fn an_invitation_ends_with_its_tenant_and_does_not_open_a_namesake() {
-    let (mut world, tenant) = (world(), Urn::global(Kind::Tenant, "home"));
+    let (mut world, tenant) = (World::hostless(), Urn::global(Kind::Tenant, "home"));
     world.created(&tenant, json!({"owners": ["alice"]}));
     let (account, assignment_uid) = (account(&mut world, "a"), world.token(1).id);
     let join = MemberEvent::Join { user: account.uid, digest: "a".into() };
@@ -201,15 +195,14 @@ fn invite_to_shop(world: &mut World, name: &str, images: &[&str]) -> Result<(), 
     change(world, "t1", event)
 }
 
-fn world_with_shop() -> World {
-    let mut world = world();
+fn with_shop(mut world: World) -> World {
     world.created(&Urn::in_tenant(Kind::Workspace, "t1", "shop"), json!({}));
     world
 }
 
 #[test]
 fn an_invitation_never_assigns_a_widened_image_role() {
-    let mut world = world_with_shop();
+    let mut world = with_shop(World::hostless());
     invite_to_shop(&mut world, "a", &[]).unwrap();
     let wider =
         json!({"permissions": [{"provider": "seca.storage/v1", "resources": ["*"], "verb": ["get"]}]});
@@ -233,7 +226,7 @@ fn create_image(world: &mut World, name: &str) {
 
 #[test]
 fn an_invitation_grants_only_the_named_images_until_they_or_the_workspace_are_deleted() {
-    let mut world = world_with_shop();
+    let mut world = with_shop(World::at(6).hostless());
     for name in ["base", "tools", "production"] {
         create_image(&mut world, name);
     }
@@ -262,7 +255,7 @@ fn an_invitation_grants_only_the_named_images_until_they_or_the_workspace_are_de
 #[test]
 fn an_earlier_grant_of_all_images_is_reported_and_ends_with_its_workspace() {
     for is_deleted_before_upgrade in [true, false] {
-        let mut world = world_with_shop();
+        let mut world = with_shop(World::at(6).hostless());
         let shop = Urn::in_tenant(Kind::Workspace, "t1", "shop");
         invite_to_shop(&mut world, "a", &[]).unwrap();
         assert_eq!(Vec::from_iter(world.state.grants_of_all_images().map(Urn::name)), ["a-images"]);
@@ -295,7 +288,7 @@ proptest! {
         use Membership::*;
         // The first four are invited, and the last two may join in their place.
         let mut names = ["a", "b", "c", "d", "x", "y"].map(str::to_owned);
-        let (mut world, mut people) = (world_with_shop(), [Outside; 6]);
+        let (mut world, mut people) = (with_shop(World::hostless()), [Outside; 6]);
         let accounts = |people: &[Membership]| people.iter().filter(|one| matches!(one, Invited | Accepted)).count();
         for (operation, pick, joiner) in steps {
             // The server never chooses the same name twice.

@@ -3,13 +3,6 @@
 use super::*;
 
 /// Upgrades to the cluster version that adds `Command::Create`.
-fn upgraded(mut world: World) -> World {
-    for version in 2..=3 {
-        world.done(Command::Upgrade(UpgradeCommand { version: ClusterVersion(version) }));
-    }
-    world
-}
-
 fn create(world: &mut World, urn: &Urn, spec: Value) -> Outcome {
     let put = world.put_command(urn, spec);
     world.apply(Command::Create(Box::new(put)))
@@ -17,7 +10,7 @@ fn create(world: &mut World, urn: &Urn, spec: Value) -> Outcome {
 
 #[test]
 fn create_never_replaces() {
-    let mut world = upgraded(World::new());
+    let mut world = World::new();
     let group = Urn::in_workspace(Kind::SecurityGroup, "t1", "w1", "web");
     assert!(matches!(create(&mut world, &group, json!({})), Ok(Answer::Put { created: true, .. })));
     let rows = world.stored_objects();
@@ -29,7 +22,7 @@ fn create_never_replaces() {
 
 #[test]
 fn create_refuses_existing_resources_of_any_kind() {
-    let mut world = upgraded(World::with_subnet());
+    let mut world = World::with_subnet();
     let all: Vec<(Urn, Value)> =
         world.state.objects().map(|object| (object.urn.clone(), object.spec.to_json())).collect();
     for (urn, spec) in all {
@@ -39,7 +32,7 @@ fn create_refuses_existing_resources_of_any_kind() {
 
 #[test]
 fn create_refuses_an_alias_of_an_existing_resource() {
-    let mut world = upgraded(World::new());
+    let mut world = World::new();
     let size = Urn::in_tenant(Kind::InstanceSku, "public", "dxs");
     let outcome = create(&mut world, &size, json!({"vCPU": 1, "ram": 1}));
     refused(outcome, RefusalClass::PreconditionFailed, "is an alias of");
@@ -51,7 +44,7 @@ fn create_refuses_an_alias_of_an_existing_resource() {
 
 #[test]
 fn create_refuses_a_name_being_deleted() {
-    let mut world = upgraded(World::with_active_instance());
+    let mut world = World::with_active_instance();
     world.deleted(&instance("vm"));
     let outcome = create(&mut world, &instance("vm"), instance_spec("boot"));
     refused(outcome, RefusalClass::PreconditionFailed, "its name can be reused once a GET returns 404");
@@ -62,7 +55,7 @@ fn create_refuses_a_name_being_deleted() {
 
 #[test]
 fn create_is_idempotent_by_request_id() {
-    let mut world = upgraded(World::new());
+    let mut world = World::new();
     let put = world.put_command(&workspace("w2"), json!({}));
     let envelope = world.envelope(Command::Create(Box::new(put)));
     let first = world.apply_envelope(&envelope);
@@ -73,14 +66,14 @@ fn create_is_idempotent_by_request_id() {
 
 #[test]
 fn create_enforces_quotas() {
-    let mut world = upgraded(World::new());
+    let mut world = World::new();
     world.updated(&Urn::global(Kind::Tenant, "t1"), json!({"owners": ["alice"], "quota": {"volumes": 0}}));
     refused(create(&mut world, &volume("v"), volume_spec(1)), RefusalClass::Conflict, "quota");
 }
 
 #[test]
 fn create_requires_its_cluster_version() {
-    let mut world = World::new();
+    let mut world = World::at(2).with_host();
     refused(
         create(&mut world, &workspace("w2"), json!({})),
         RefusalClass::Conflict,

@@ -202,7 +202,7 @@ fn route_target_must_exist_for_gateways_only() {
 
 #[test]
 fn a_volume_is_not_detached_from_a_running_guest() {
-    let mut world = World::with_active_instance();
+    let mut world = World::at(2).with_active_instance();
     world.created(&volume("data"), volume_spec(1));
     attach(&mut world, instance_with("boot", data_volumes(&["data"]))).unwrap();
     world.report("h1");

@@ -5,7 +5,6 @@ use serde_json::json;
 
 use crate::core::command::*;
 use crate::core::refusal::RefusalClass;
-use crate::core::version::ClusterVersion;
 use crate::fixture::*;
 
 fn hour(number: i64) -> Timestamp {
@@ -37,15 +36,9 @@ fn back_up(world: &mut World, at: Timestamp, is_on_controllers: bool) -> usize {
     due.len()
 }
 
-fn world() -> World {
-    let mut world = World::new();
-    world.upgrade(ClusterVersion::WITH_RECOVERY.0);
-    world
-}
-
 #[test]
 fn backups_are_due_daily_on_request_and_after_a_change_of_the_target() {
-    let mut world = world();
+    let mut world = World::new();
     let request = Command::Recovery(Box::new(RecoveryCommand::RequestBackup));
     refused(world.apply(request), RefusalClass::Conflict, "no backup target");
     put_target(&mut world, "one", "old");
@@ -61,7 +54,7 @@ fn backups_are_due_daily_on_request_and_after_a_change_of_the_target() {
 
 #[test]
 fn only_a_recent_backup_in_an_existing_target_off_the_controllers_counts() {
-    let mut world = world();
+    let mut world = World::new();
     let is_safe = |world: &World, at| world.state.recovery_status(hour(at)).unwrap().has_recent_backup;
     put_target(&mut world, "one", "key");
     back_up(&mut world, hour(0), true);
@@ -74,7 +67,7 @@ fn only_a_recent_backup_in_an_existing_target_off_the_controllers_counts() {
 
 #[test]
 fn kit_is_outdated_by_a_new_or_changed_target() {
-    let mut world = world();
+    let mut world = World::new();
     let is_current = |world: &World| world.state.recovery_status(hour(0)).unwrap().is_kit_current;
     for (name, key) in [("one", "old"), ("two", "old"), ("two", "new")] {
         put_target(&mut world, name, key);

@@ -7,7 +7,6 @@ use uuid::Uuid;
 use crate::core::answer::Answer;
 use crate::core::command::*;
 use crate::core::refusal::RefusalClass;
-use crate::core::version::ClusterVersion;
 use crate::fixture::*;
 
 fn region() -> Urn {
@@ -19,15 +18,9 @@ fn zones(zones: &[&str]) -> Value {
 }
 
 /// Region `eu-1` with zones `a` and `b` and no host, of the cluster version at which they may change.
-fn upgraded() -> World {
-    let mut world = World::hostless();
-    world.done(Command::Upgrade(UpgradeCommand { version: ClusterVersion(2) }));
-    world
-}
-
 #[test]
 fn added_zone_is_usable() {
-    let mut world = upgraded();
+    let mut world = World::hostless();
     let seen = |world: &mut World| {
         let report = host_report();
         let (host, zone, uid) = ("h1".to_owned(), "c".to_owned(), Uuid::from_u128(77));
@@ -56,7 +49,7 @@ fn added_zone_is_usable() {
 
 #[test]
 fn providers_in_region_spec_are_not_stored() {
-    let mut world = upgraded();
+    let mut world = World::hostless();
     let provider = json!({"name": "seca.compute", "version": "v1", "url": "http://x"});
     world.updated(&region(), json!({"availableZones": ["a", "b"], "providers": [provider]}));
     assert_eq!(world.get(&region()).spec.to_json(), zones(&["a", "b"]));
@@ -64,7 +57,7 @@ fn providers_in_region_spec_are_not_stored() {
 
 #[test]
 fn non_empty_zone_cannot_be_removed() {
-    let mut world = upgraded();
+    let mut world = World::hostless();
     let without = zones(&["a"]);
     let held = |world: &mut World, holder: &str| {
         refused(
@@ -95,7 +88,7 @@ fn non_empty_zone_cannot_be_removed() {
 
 #[test]
 fn resource_being_deleted_blocks_zone_removal() {
-    let mut world = upgraded();
+    let mut world = World::hostless();
     world.join("h1", "b", host_report());
     world.created(&volume("boot"), volume_spec(1));
     world.created(&instance("vm"), instance_with("boot", json!({"zone": "b"})));
@@ -107,7 +100,7 @@ fn resource_being_deleted_blocks_zone_removal() {
 
 #[test]
 fn zone_removal_refusal_truncates_its_list() {
-    let mut world = upgraded();
+    let mut world = World::hostless();
     for number in 1..=6 {
         world.join(&format!("h{number}"), "b", host_report());
     }
@@ -120,7 +113,7 @@ fn zone_removal_refusal_truncates_its_list() {
 
 #[test]
 fn invalid_region_put_is_refused() {
-    let mut world = upgraded();
+    let mut world = World::hostless();
     let pointer = |world: &mut World, spec| refused(world.put(&region(), spec), RefusalClass::Invalid, "");
     assert_eq!(pointer(&mut world, zones(&[])), "/spec/availableZones");
     assert_eq!(pointer(&mut world, zones(&["a", ""])), "/spec/availableZones/1");
@@ -141,6 +134,6 @@ fn invalid_region_put_is_refused() {
 
 #[test]
 fn zone_changes_require_their_cluster_version() {
-    let mut world = World::hostless();
+    let mut world = World::at(1).hostless();
     refused(world.put(&region(), zones(&["a", "b", "c"])), RefusalClass::Conflict, "needs cluster version 2");
 }

@@ -12,7 +12,7 @@ fn upgrade(version: u32) -> Command {
 
 #[test]
 fn cluster_version_only_increments_by_one() {
-    let mut world = World::new();
+    let mut world = World::at(1).with_host();
     assert_eq!(world.state.core().version, ClusterVersion::FIRST);
     refused(world.apply(upgrade(3)), RefusalClass::Conflict, "its next version is 2, not 3");
     assert_eq!(world.apply(upgrade(2)), Ok(Answer::Done));
@@ -24,7 +24,7 @@ fn cluster_version_only_increments_by_one() {
 
 #[test]
 fn new_commands_require_their_cluster_version() {
-    let mut world = World::new();
+    let mut world = World::at(1).with_host();
     let compare = Command::Digest(DigestCommand { agreed: None });
     refused(world.apply(compare.clone()), RefusalClass::Conflict, "needs cluster version 2");
     assert_eq!(world.apply(upgrade(2)), Ok(Answer::Done));
@@ -41,4 +41,14 @@ fn unsupported_cluster_version_is_explained() {
     }
     let none = ClusterVersion(0).check_known().unwrap_err();
     assert!(none.contains("the lowest version that any release writes"), "{none}");
+}
+
+#[test]
+fn founding_at_the_newest_version_runs_the_migrations() {
+    let founded = World::hostless();
+    let mut upgraded = World::at(1).hostless();
+    upgraded.upgrade(ClusterVersion::NEWEST.0);
+    let [founded, upgraded] = [&founded, &upgraded].map(|world| world.state.core());
+    assert_eq!(founded.version, upgraded.version);
+    assert!(founded.metered.is_some() && upgraded.metered.is_some());
 }

@@ -14,8 +14,7 @@ fn urn() -> Urn {
 
 #[test]
 fn key_needs_version_4_and_is_immutable() {
-    let mut world = World::hostless();
-    world.upgrade(3);
+    let mut world = World::at(3).hostless();
     assert!(world.put(&urn(), json!({ "publicKey": KEY })).is_err());
     world.upgrade(4);
     world.created(&urn(), json!({ "publicKey": format!("\u{feff}{KEY}\r\n") }));

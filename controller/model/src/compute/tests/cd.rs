@@ -101,8 +101,6 @@ fn older_agents_and_cluster_versions_get_no_cd() {
 
     let mut world = World::for_workflows_at(5);
     world.add_iso("t1", "installer", 3);
-    let refusal = world.plan(&vm, "launch", json!({"image": "installer"})).unwrap_err();
-    assert_eq!(refusal.code, Some(ErrorCode::ClusterVersion));
     world.launched("vm", json!({}));
     assert_eq!(set_cd(&mut world, &vm, "installer").unwrap_err().code, Some(ErrorCode::UnknownExtension));
 }

@@ -6,9 +6,7 @@ use rempart_api::{Kind, Urn};
 use serde_json::json;
 
 use crate::core::answer::Answer;
-use crate::core::command::*;
 use crate::core::refusal::RefusalClass;
-use crate::core::version::ClusterVersion;
 use crate::fixture::*;
 
 const VM: fn() -> Urn = || instance("vm");
@@ -36,9 +34,6 @@ fn new_host() -> HostReport {
 /// At the newest cluster version, with a volume to boot from.
 fn world() -> World {
     let mut world = World::hostless();
-    for version in 2..=ClusterVersion::NEWEST.0 {
-        world.done(Command::Upgrade(UpgradeCommand { version: ClusterVersion(version) }));
-    }
     world.created(&volume("boot"), volume_spec(1));
     world
 }
@@ -109,7 +104,7 @@ fn operator_can_cap_the_cpu_model_of_a_zone() {
 
 #[test]
 fn hardware_selection_requires_its_cluster_version() {
-    let mut world = World::hostless();
+    let mut world = World::at(2).hostless();
     world.created(&volume("boot"), volume_spec(1));
     world.join("h1", "a", host_report());
     world.created(&VM(), instance_spec("boot"));

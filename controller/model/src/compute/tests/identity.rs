@@ -29,8 +29,7 @@ fn desired(world: &World, urn: &Urn) -> DesiredObject {
 
 #[test]
 fn instance_keeps_its_imported_identity() {
-    let mut world = World::new();
-    world.upgrade(3);
+    let mut world = World::at(3).with_host();
     let disk = [(SERIAL, OLD_SERIAL), (FIRMWARE, "BIOS")];
     refused(
         put_with(&mut world, &volume("boot"), volume_spec(1), &disk),
@@ -69,7 +68,6 @@ fn instance_keeps_its_imported_identity() {
 #[test]
 fn a_malformed_identity_is_refused() {
     let mut world = World::with_subnet();
-    world.upgrade(4);
     world.created(&volume("boot"), volume_spec(1));
     let large = format!("H4sI{}", "A".repeat(128 << 10));
     for (name, texts) in [
@@ -100,7 +98,6 @@ fn a_malformed_identity_is_refused() {
 #[test]
 fn a_requested_mac_address_is_unique_in_its_network_only() {
     let mut world = World::with_subnet();
-    world.upgrade(4);
     let nic = |name| in_workspace(Kind::Nic, name);
     world.created(&nic("original"), nic_spec(&["0.0.0.0"]));
     let mac = world.status(&nic("original"))["macAddress"].as_str().unwrap().to_owned();
@@ -125,8 +122,7 @@ fn a_requested_mac_address_is_unique_in_its_network_only() {
 
 #[test]
 fn an_encrypted_upload_becomes_no_image_and_is_dropped_once_its_volume_exists() {
-    let mut world = World::with_active_instance();
-    world.upgrade(3);
+    let mut world = World::at(3).with_active_instance();
     let sku = json!({ "iops": 500, "minVolumeSize": 1, "type": "local-durable" });
     put_with(&mut world, &Urn::in_tenant(Kind::StorageSku, "public", "safe"), sku, &[(ENCRYPTION, "luks")])
         .unwrap();

@@ -5,20 +5,11 @@ use rempart_api::{Kind, Reference, Urn};
 use serde_json::json;
 
 use crate::core::answer::{Answer, Outcome};
-use crate::core::command::*;
 use crate::core::refusal::RefusalClass;
-use crate::core::version::ClusterVersion;
 use crate::desired::DesiredObject;
 use crate::fixture::*;
 
 const VM: fn() -> Urn = || instance("vm");
-
-fn upgraded(mut world: World) -> World {
-    for version in 2..=ClusterVersion::NEWEST.0 {
-        world.done(Command::Upgrade(UpgradeCommand { version: ClusterVersion(version) }));
-    }
-    world
-}
 
 fn resize(world: &mut World, sku: &str) -> Outcome {
     world.instance_action(
@@ -29,7 +20,7 @@ fn resize(world: &mut World, sku: &str) -> Outcome {
 
 #[test]
 fn start_is_accepted_before_provisioning() {
-    let mut world = upgraded(World::with_instance());
+    let mut world = World::with_instance();
     assert_eq!(world.instance_action(&VM(), InstanceAction::Start), Ok(Answer::Accepted));
     assert_eq!(world.history(&VM()), "creating pending");
     assert_eq!(world.explanation(&VM()).unwrap().reason, "Preparing", "its volumes come first");
@@ -40,7 +31,7 @@ fn start_is_accepted_before_provisioning() {
     );
 
     // Also before the instance is placed.
-    let mut world = upgraded(World::hostless());
+    let mut world = World::hostless();
     world.created(&volume("boot"), volume_spec(1));
     world.created(&VM(), instance_spec("boot"));
     assert_eq!(world.instance_action(&VM(), InstanceAction::Start), Ok(Answer::Accepted));
@@ -53,7 +44,7 @@ fn start_is_accepted_before_provisioning() {
 
 #[test]
 fn redundant_action_is_a_no_op() {
-    let mut world = upgraded(World::with_running_instance());
+    let mut world = World::with_running_instance();
     let version = world.version(&VM());
     assert_eq!(world.instance_action(&VM(), InstanceAction::Start), Ok(Answer::Accepted));
     assert_eq!(world.version(&VM()), version);
@@ -92,7 +83,7 @@ fn redundant_action_is_a_no_op() {
 
 #[test]
 fn stopped_instance_can_be_resized() {
-    let mut world = upgraded(World::with_running_instance());
+    let mut world = World::with_running_instance();
     world.actor = "operator".into();
     for (name, vcpus, ram) in [("large", 2, 3), ("vast", 60, 4000)] {
         let sku = Urn::in_tenant(Kind::InstanceSku, "public", name);
@@ -128,7 +119,7 @@ fn stopped_instance_can_be_resized() {
 
 #[test]
 fn reinitialize_reruns_cloud_init() {
-    let mut world = upgraded(World::with_running_instance());
+    let mut world = World::with_running_instance();
     let id = |world: &World| match world.state.desired(world.get(&VM())) {
         Some(DesiredObject::Instance(desired)) => desired.instance_id,
         other => panic!("{other:?}"),

@@ -19,7 +19,6 @@ use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::SHARED_TENANT;
 use crate::core::state::permissions::VerbSet;
-use crate::core::version::ClusterVersion;
 
 impl Plan<AttachCd, InstanceSpec> for Planner<'_> {
     fn plan(&mut self, urn: &Urn, request: &AttachCd) -> Result<(), Refusal> {
@@ -84,7 +83,6 @@ impl Planner<'_> {
             *source = Some(Box::new(Reference::new(image.urn.path())));
             return Ok(());
         }
-        self.state().check_version(ClusterVersion::WITH_CD_DRIVES)?;
         if image_spec.cpu_architecture != CpuArchitecture::Amd64 {
             let why = message!(
                 "cd.other-architecture",

@@ -24,7 +24,6 @@ use crate::core::planner::{Plan, Planner, Rehearsal as _};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
-use crate::core::version::ClusterVersion;
 
 /// A volume in a snapshot or backup.
 pub(super) struct SourceVolume {
@@ -174,19 +173,14 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
         let BootSource { mut volumes, image, login_name, profile } = self.boot_source(instance, request)?;
         let is_windows_source =
             profile.as_deref().and_then(HardwareProfile::named).is_some_and(HardwareProfile::is_windows);
-        let profile = profile.or_else(|| {
-            let is_known = self.state().core().version >= ClusterVersion::WITH_HARDWARE_PROFILES;
-            Some(ignition::profile_for(request.user_data.as_ref()).filter(|_| is_known)?.name().to_owned())
-        });
+        let profile =
+            profile.or_else(|| Some(ignition::profile_for(request.user_data.as_ref())?.name().to_owned()));
         let wanted = request.hardware_profile.or_else(|| HardwareProfile::named(profile.as_deref()?));
         let login_name = image.as_deref().map(|image| login_name_of(image, wanted)).or(login_name);
         let cd = image.as_deref().and_then(cd_of);
         // A repeated launch keeps a profile that was changed since, unless it names one.
         let profile =
             request.hardware_profile.map(|chosen| chosen.name().to_owned()).or(profile.filter(|_| !exists));
-        if profile.is_some() || request.watchdog {
-            self.state().check_version(ClusterVersion::WITH_HARDWARE_PROFILES)?;
-        }
         let chosen = profile.as_deref().and_then(HardwareProfile::named).unwrap_or_default();
         if !exists {
             self.check_profile(request, chosen, is_windows_source)?;

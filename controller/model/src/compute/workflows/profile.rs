@@ -8,7 +8,6 @@ use crate::core::object::Object;
 use crate::core::planner::Planner;
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
-use crate::core::version::ClusterVersion;
 
 impl Planner<'_> {
     /// Checks a launch against the `profile` of its new instance.
@@ -59,8 +58,7 @@ impl Planner<'_> {
                 Ignition
             }
         };
-        let switches = matches!((current, needed), (Virtio, Ignition) | (Ignition, Virtio))
-            && self.state().core().version >= ClusterVersion::WITH_HARDWARE_PROFILES;
+        let switches = matches!((current, needed), (Virtio, Ignition) | (Ignition, Virtio));
         if switches {
             self.update(&instance.urn, |put| {
                 _ = put.extensions.insert(PROFILE.to_owned(), needed.name().to_owned())

@@ -58,14 +58,6 @@ impl ObjectReport {
     pub(crate) fn has_service(&self) -> bool {
         matches!(self, Self::Instance(report) if report.service.is_some())
     }
-
-    /// Clears the disk fields, for a cluster version that does not support them.
-    pub fn clear_disk_fields(&mut self) {
-        match self {
-            Self::Instance(report) => (report.awaits_restart, report.silent) = (None, None),
-            Self::Volume(report) => report.snapshots = None,
-        }
-    }
 }
 
 /// A volume as its host sees it.

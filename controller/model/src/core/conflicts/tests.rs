@@ -300,11 +300,7 @@ fn the_manual_has_the_table() {
             let holds = |activity, version| decide(operation, activity, version) == decision;
             let listed =
                 Activity::ALL.iter().filter(|(activity, _)| holds(*activity, ClusterVersion::NEWEST));
-            let mark = |activity| if holds(activity, ClusterVersion(4)) { "" } else { "†" };
-            listed
-                .map(|(activity, title)| format!("{title}{}", mark(*activity)))
-                .collect::<Vec<_>>()
-                .join(", ")
+            listed.map(|(_, title)| *title).collect::<Vec<_>>().join(", ")
         });
         format!("| {title} | {} |\n", cells.join(" | "))
     };

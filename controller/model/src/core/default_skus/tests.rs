@@ -30,16 +30,10 @@ fn defaults(state: &State, kind: Kind) -> [&str; 2] {
     ["public", "t1"].map(|tenant| state.default_sku(kind, tenant).map_or("", |sku| sku.urn.name()))
 }
 
-fn upgraded() -> World {
-    let mut world = World::hostless();
-    world.upgrade(ClusterVersion::WITH_DEFAULT_SKUS.0);
-    world
-}
-
 #[test]
 fn only_a_marker_or_a_deletion_moves_the_default() {
     for (kind, first) in KINDS {
-        let mut world = upgraded();
+        let mut world = World::hostless();
         put(&mut world, kind, "public", "b", None).unwrap();
         put(&mut world, kind, "public", "a", Some("false")).unwrap();
         put(&mut world, kind, "t1", "a-own", None).unwrap();
@@ -62,7 +56,7 @@ fn only_a_marker_or_a_deletion_moves_the_default() {
 
 #[test]
 fn a_tenants_own_default_overrides_the_shared_one_until_it_is_unmarked() {
-    let (mut world, kind) = (upgraded(), Kind::StorageSku);
+    let (mut world, kind) = (World::hostless(), Kind::StorageSku);
     put(&mut world, kind, "t1", "own", Some("true")).unwrap();
     assert_eq!(defaults(&world.state, kind), ["rd100", "own"]);
     put(&mut world, kind, "t1", "own", None).unwrap();
@@ -74,8 +68,7 @@ fn a_tenants_own_default_overrides_the_shared_one_until_it_is_unmarked() {
 #[test]
 fn an_upgrade_or_a_restore_keeps_the_defaults_of_released_clients() {
     for (kind, _) in KINDS {
-        let mut world = World::hostless();
-        world.upgrade(3);
+        let mut world = World::at(3).hostless();
         put(&mut world, kind, "public", "c", None).unwrap();
         put(&mut world, kind, "t1", "b", None).unwrap();
         assert_eq!(*world.state.core().default_skus, BTreeSet::new());
@@ -101,7 +94,7 @@ fn an_upgrade_or_a_restore_keeps_the_defaults_of_released_clients() {
 
 #[test]
 fn the_marker_needs_cluster_version_4_and_a_boolean() {
-    let mut world = World::hostless();
+    let mut world = World::at(1).hostless();
     for (version, value, reason) in
         [(3, "true", "is not supported on this resource"), (4, "yes", "must be \"true\" or")]
     {

@@ -36,11 +36,15 @@ fn tenant() -> Urn {
 fn world_in_step(step: Step) -> (World, Urn) {
     let vm = instance("vm");
     let mut world = match step {
-        Step::AwaitingHost => World::hostless(),
-        Step::PreparingVolumes | Step::DefiningGuest | Step::MaterialisingVolume => World::with_instance(),
-        Step::ChangingGuest | Step::StartingGuest | Step::GrowingVolume => World::with_active_instance(),
-        Step::JoiningHost | Step::IntroducingHost => World::hostless(),
-        _ => World::with_running_instance(),
+        Step::AwaitingHost => World::at(1).hostless(),
+        Step::PreparingVolumes | Step::DefiningGuest | Step::MaterialisingVolume => {
+            World::at(1).with_instance()
+        }
+        Step::ChangingGuest | Step::StartingGuest | Step::GrowingVolume => {
+            World::at(1).with_active_instance()
+        }
+        Step::JoiningHost | Step::IntroducingHost => World::at(1).hostless(),
+        _ => World::at(1).with_running_instance(),
     };
     let urn = match step {
         Step::AwaitingHost => {

@@ -10,14 +10,13 @@ use super::{Evacuation, PowerOffCause, evacuation_order, has_local_data};
 use crate::core::message::MessageIds;
 use crate::core::object::{Fence, Object};
 use crate::core::state::State;
-use crate::core::version::ClusterVersion;
 
 /// Most unreachable hosts for which obstacles are looked for before a fence.
 const MAX_PLANNED_HOSTS: usize = 10;
 
 /// Returns the failover of a host; `None` unless it is unreachable or fenced.
 pub(crate) fn failover_status(state: &State, host: &str, ids: &mut MessageIds) -> Option<FailoverStatus> {
-    let detail = state.host_detail(host).filter(|_| state.core.version >= ClusterVersion::WITH_FAILOVER)?;
+    let detail = state.host_detail(host)?;
     let fence = detail.fence.as_deref();
     if fence.is_none() && (detail.reachable || !detail.was_seen()) {
         return None;

@@ -2,7 +2,7 @@ use rempart_api::fleet::{DiskUsage, HostNetwork, HostReport};
 use serde_json::json;
 
 use super::*;
-use crate::core::command::{Command, HostAction, UpgradeCommand};
+use crate::core::command::{Command, HostAction};
 use crate::core::version::ClusterVersion;
 use crate::fixture::*;
 
@@ -491,9 +491,6 @@ fn rule_descriptions_are_distinct_phrases() {
 #[test]
 fn external_connectivity_restricts_placement() {
     let mut world = World::with_subnet();
-    for version in [2, 3] {
-        world.done(Command::Upgrade(UpgradeCommand { version: ClusterVersion(version) }));
-    }
     world.created(&Urn::global(Kind::AddressPool, "pool"), json!({"blocks": ["203.0.113.0/24"]}));
     world.created(&in_workspace(Kind::PublicIp, "ip"), json!({"version": "IPv4"}));
     let nic = json!({"subnetRef": "networks/net/subnets/s", "publicIpRefs": ["public-ips/ip"]});

@@ -17,7 +17,7 @@ use crate::fleet::orphans::orphans;
 /// Returns a world restored from a backup that predates the volumes `boot` and `data` and the running instance `vm`; their leftovers
 /// on host `h1`; and the lost state.
 fn restored() -> (World, Vec<Leftover>, State) {
-    let mut world = World::new();
+    let mut world = World::at(5).with_host();
     let backup = world.state.clone();
     world.created(&volume("boot"), volume_spec(2));
     world.created(&volume("data"), volume_spec(3));

@@ -280,8 +280,7 @@ fn unchanged_host_report_is_detected() {
 #[test]
 fn host_reboot_is_recorded_in_the_history_of_running_instances() {
     for (version, expected) in [(3, 0), (4, 1)] {
-        let mut world = World::with_running_instance();
-        world.upgrade(version);
+        let mut world = World::at(version).with_running_instance();
         let urn = world.state.of_kind(Kind::Instance).next().unwrap().urn.clone();
         world.disconnect("h1");
         let message = world.explanation(&urn).unwrap().tenant;

@@ -58,7 +58,7 @@ fn invalid_key_is_refused_with_pointer() {
 
 #[test]
 fn tokens_are_revoked_up_to_the_latest_put() {
-    let mut world = World::hostless();
+    let mut world = World::at(6).hostless();
     let (one, other) =
         (Urn::global(Kind::TokenRevocation, "one"), Urn::global(Kind::TokenRevocation, "other"));
     assert_eq!(world.state.revoked_until("alice"), None);
@@ -84,7 +84,6 @@ fn tokens_are_revoked_up_to_the_latest_put() {
 #[test]
 fn tokens_stay_revoked_when_their_revocation_is_reused_or_deleted() {
     let mut world = World::hostless();
-    world.upgrade(7);
     let revocation = Urn::global(Kind::TokenRevocation, "lost");
     let times = ["alice", "bob"].map(|subject| {
         world.put(&revocation, json!({ "subject": subject })).unwrap();

@@ -7,12 +7,6 @@ use crate::{Command, RefusalClass, WindDownCommand};
 
 const ADMIN: &str = "seca.workspace-admin";
 
-fn world() -> World {
-    let mut world = World::hostless();
-    world.upgrade(7);
-    world
-}
-
 fn in_tenant(kind: Kind, name: &str) -> Urn {
     Urn::in_tenant(kind, "t1", name)
 }
@@ -34,7 +28,7 @@ fn recreate(world: &mut World, urn: &Urn, spec: Value) {
 
 #[test]
 fn a_recreated_service_account_has_no_roles() {
-    let mut world = world();
+    let mut world = World::hostless();
     let account = in_tenant(Kind::ServiceAccount, "ci");
     world.created(&account, json!({ "keys": [] }));
     let own = assign(&mut world, "own", &[ADMIN], &["sa:t1/ci"], json!([{ "workspaces": ["a", "b"] }]));
@@ -47,7 +41,7 @@ fn a_recreated_service_account_has_no_roles() {
 
 #[test]
 fn the_accounts_of_a_deleted_tenant_lose_their_permissions_in_other_tenants() {
-    let mut world = world();
+    let mut world = World::hostless();
     let (partner, owned) = (Urn::global(Kind::Tenant, "partner"), Urn::global(Kind::Tenant, "owned"));
     world.created(&partner, json!({ "owners": [world.actor] }));
     world.created(&Urn::in_tenant(Kind::ServiceAccount, "partner", "ci"), json!({ "keys": [] }));
@@ -64,7 +58,7 @@ fn the_accounts_of_a_deleted_tenant_lose_their_permissions_in_other_tenants() {
 
 #[test]
 fn a_recreated_workspace_is_closed_to_the_members_of_the_old_one() {
-    let mut world = world();
+    let mut world = World::hostless();
     let shop = in_tenant(Kind::Workspace, "shop");
     world.created(&shop, json!({}));
     let only = assign(&mut world, "only", &[ADMIN], &["bob"], json!([{ "workspaces": ["shop"] }]));
@@ -79,7 +73,7 @@ fn a_recreated_workspace_is_closed_to_the_members_of_the_old_one() {
 
 #[test]
 fn a_recreated_role_has_no_holders() {
-    let mut world = world();
+    let mut world = World::hostless();
     let role = in_tenant(Kind::Role, "reader");
     let spec =
         json!({ "permissions": [{ "provider": "seca.compute", "resources": ["*"], "verb": ["get"] }] });
@@ -92,7 +86,7 @@ fn a_recreated_role_has_no_holders() {
 
 #[test]
 fn an_owner_needs_an_account() {
-    let mut world = world();
+    let mut world = World::hostless();
     let tenant = Urn::global(Kind::Tenant, "new");
     for owner in ["user:nobody", "sa:t1/nobody"] {
         refused(world.put(&tenant, json!({ "owners": [owner] })), RefusalClass::Invalid, "has no account");
@@ -102,9 +96,16 @@ fn an_owner_needs_an_account() {
 }
 
 #[test]
+fn restore_of_an_old_backup_revokes_leftover_grants() {
+    let mut world = World::at(6).hostless();
+    assign(&mut world, "leftover", &[ADMIN], &["sa:t1/gone", "user:bob"], json!([{}]));
+    world.restore(&world.state.clone());
+    assert!(!reads(&world, "sa:t1/gone", "w1") && reads(&world, "user:bob", "w1"));
+}
+
+#[test]
 fn a_new_account_inherits_nothing() {
-    let mut world = World::hostless();
-    world.upgrade(6);
+    let mut world = World::at(6).hostless();
     let tenant = Urn::global(Kind::Tenant, "early");
     world.created(&tenant, json!({ "owners": ["user:eve"] }));
     assign(

@@ -51,7 +51,7 @@ fn limits_match_the_api_contract() {
         (assignment(json!(["r"]), json!([]), json!([{}])), "/spec/subs"),
         (assignment(json!(["r"]), json!(["*"]), json!([{}])), ""),
         (assignment(json!(["r"]), json!(["bo*"]), json!([{}])), "/spec/subs/0"),
-        (assignment(json!(["r"]), json!(["b".repeat(129)]), json!([{}])), "/spec/subs/0"),
+        (assignment(json!(["r"]), json!(["b".repeat(289)]), json!([{}])), "/spec/subs/0"),
         (assignment(json!(["r"]), many(257, "bob"), json!([{}])), "/spec/subs"),
         (assignment(json!(["r"]), json!(["bob"]), json!([])), "/spec/scopes"),
     ] {

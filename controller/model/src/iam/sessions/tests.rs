@@ -5,12 +5,6 @@ use super::*;
 use crate::Command;
 use crate::fixture::*;
 
-fn world() -> World {
-    let mut world = World::hostless();
-    world.upgrade(6);
-    world
-}
-
 fn start(world: &mut World, client: SessionClient, source: Option<Uuid>, seconds: i64) -> Option<Uuid> {
     let token = world.token(seconds);
     let spec = SessionSpec {
@@ -32,7 +26,7 @@ fn holds(world: &World, subject: &str, id: Uuid) -> bool {
 
 #[test]
 fn sessions_are_bounded_and_expired_ones_are_removed() {
-    let mut world = world();
+    let mut world = World::hostless();
     world.actor = "bob".into();
     start(&mut world, SessionClient::Browser, None, 10).unwrap();
     world.actor = "alice".into();
@@ -50,7 +44,7 @@ proptest! {
 
     #[test]
     fn exactly_the_sessions_that_nothing_has_ended_hold(steps in prop::collection::vec((0..12_u8, any::<bool>(), 0..64_usize), 1..40)) {
-        let mut world = world();
+        let mut world = World::hostless();
         let mut backup = world.state.clone();
         // The subject, id and parent of every session, and whether it should hold.
         let mut all: Vec<(&str, Uuid, Option<Uuid>, bool)> = Vec::new();

@@ -43,7 +43,6 @@ fn recover(digest: &str, id: &str) -> UserEvent {
 
 fn invited() -> World {
     let mut world = World::hostless();
-    world.upgrade(5);
     world.created(&alice(), json!({}));
     assert!(accepts(&mut world, invite("first", false)));
     world

@@ -15,7 +15,6 @@ fn in_hub() -> Value {
 
 fn downloading() -> World {
     let mut world = World::hostless();
-    world.upgrade(5);
     world.created(&model(), in_hub());
     world
 }
@@ -44,8 +43,7 @@ fn an_invalid_source_is_refused_with_its_field() {
 
 #[test]
 fn models_need_cluster_version_5() {
-    let mut world = World::hostless();
-    world.upgrade(4);
+    let mut world = World::at(4).hostless();
     assert_eq!(world.put(&model(), in_hub()).unwrap_err().code, Some(rempart_api::ErrorCode::ClusterVersion));
 }
 
@@ -93,7 +91,9 @@ fn a_restored_control_plane_downloads_once_it_accepts_writes() {
 
 #[test]
 fn a_token_is_kept_for_retries_until_the_file_is_stored() {
-    let (mut world, mut gated) = (downloading(), in_hub());
+    let mut world = World::at(5).hostless();
+    world.created(&model(), in_hub());
+    let mut gated = in_hub();
     gated["hubToken"] = json!("secret");
     assert_eq!(
         world.put(&model(), gated.clone()).unwrap_err().code,

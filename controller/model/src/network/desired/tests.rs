@@ -8,9 +8,8 @@ use rempart_api::{Kind, Urn};
 use serde_json::json;
 
 use super::*;
-use crate::core::command::{Command, HostAction, UpgradeCommand};
+use crate::core::command::{Command, HostAction};
 use crate::core::refusal::RefusalClass;
-use crate::core::version::ClusterVersion;
 use crate::fixture::*;
 use crate::network::trace::{trace, trace_to_public_address};
 
@@ -21,10 +20,7 @@ fn carries(host: u8) -> HostReport {
 
 /// Returns a world with two hosts in one zone and a guest on each, in a subnet with egress. The first has a public address.
 fn world() -> World {
-    let mut world = World::with_subnet();
-    for version in [2, 3] {
-        world.done(Command::Upgrade(UpgradeCommand { version: ClusterVersion(version) }));
-    }
+    let mut world = World::at(3).with_subnet();
     world.created(&Urn::global(Kind::AddressPool, "pool"), json!({"blocks": ["203.0.113.0/24"]}));
     world.created(&in_workspace(Kind::PublicIp, "ip"), json!({"version": "IPv4"}));
     let rules = json!({"rules": [

@@ -40,10 +40,10 @@ fn nic_gets_one_address_per_family_by_default() {
         );
     }
     world.created(&in_workspace(NIC, "d"), json!({"subnetRef": "networks/net/subnets/s"}));
-    assert_eq!(addresses(&world, "a"), ["10.0.1.1", "fd00::1"], "the first but one is assignable");
-    assert_eq!(addresses(&world, "b"), ["10.0.1.2", "fd00::2"]);
-    assert_eq!(addresses(&world, "c"), ["10.0.1.3", "fd00::3"]);
-    assert_eq!(addresses(&world, "d"), ["10.0.1.4", "fd00::4"]);
+    assert_eq!(addresses(&world, "a"), ["10.0.1.2", "fd00::1"], "the router has the first address");
+    assert_eq!(addresses(&world, "b"), ["10.0.1.3", "fd00::2"]);
+    assert_eq!(addresses(&world, "c"), ["10.0.1.4", "fd00::3"]);
+    assert_eq!(addresses(&world, "d"), ["10.0.1.5", "fd00::4"]);
     let spec = world.get(&in_workspace(NIC, "d")).spec.to_json();
     assert!(spec.get("addresses").is_none(), "omitted fields are not added to the spec");
     assert_eq!(world.history(&in_workspace(NIC, "a")), "active creating pending");
@@ -67,15 +67,15 @@ fn nic_update_keeps_existing_addresses() {
     let mut world = World::with_subnet();
     world.created(&in_workspace(NIC, "first"), nic_spec(&["0.0.0.0"]));
     world.created(&in_workspace(NIC, "a"), nic_spec(&["0.0.0.0", "::", "10.0.1.5"]));
-    assert_eq!(addresses(&world, "a"), ["10.0.1.2", "fd00::1", "10.0.1.5"]);
+    assert_eq!(addresses(&world, "a"), ["10.0.1.3", "fd00::1", "10.0.1.5"]);
     world.deleted(&in_workspace(NIC, "first"));
     world.updated(&in_workspace(NIC, "a"), nic_spec(&["0.0.0.0", "::"]));
-    assert_eq!(addresses(&world, "a"), ["10.0.1.2", "fd00::1"], "not the lowest that is free by now");
-    world.updated(&in_workspace(NIC, "a"), nic_spec(&["10.0.1.2", "0.0.0.0"]));
-    assert_eq!(addresses(&world, "a"), ["10.0.1.2", "10.0.1.1"], "never twice the same");
+    assert_eq!(addresses(&world, "a"), ["10.0.1.3", "fd00::1"], "not the lowest that is free by now");
+    world.updated(&in_workspace(NIC, "a"), nic_spec(&["10.0.1.3", "0.0.0.0"]));
+    assert_eq!(addresses(&world, "a"), ["10.0.1.3", "10.0.1.2"], "never twice the same");
     let mac = world.status(&in_workspace(NIC, "a"))["macAddress"].clone();
     world.updated(&in_workspace(NIC, "a"), nic_spec(&["0.0.0.0", "0.0.0.0", "0.0.0.0"]));
-    assert_eq!(addresses(&world, "a"), ["10.0.1.2", "10.0.1.1", "10.0.1.3"]);
+    assert_eq!(addresses(&world, "a"), ["10.0.1.3", "10.0.1.2", "10.0.1.4"]);
     assert_eq!(world.status(&in_workspace(NIC, "a"))["macAddress"], mac);
 }
 
@@ -109,7 +109,7 @@ fn exhausted_subnet_error_gives_its_size() {
     world.created(&in_workspace(NIC, "other-family"), nic_spec(&["::"]));
     world.deleted(&in_workspace(NIC, "n4"));
     world.created(&in_workspace(NIC, "more"), nic_spec(&["0.0.0.0"]));
-    assert_eq!(addresses(&world, "more"), ["10.0.1.4"]);
+    assert_eq!(addresses(&world, "more"), ["10.0.1.5"]);
 }
 
 #[test]
@@ -219,7 +219,6 @@ fn address_pool_keeps_allocated_blocks() {
 #[test]
 fn the_router_address_is_assigned_last_or_on_request() {
     let mut world = World::with_subnet();
-    world.upgrade(4);
     for last in [2, 3, 4, 5, 6, 1] {
         let name = format!("nic-{last}");
         world.created(&in_workspace(NIC, &name), nic_spec(&["0.0.0.0"]));

@@ -27,8 +27,7 @@ fn send(world: &mut World, command: HostAddressesCommand) {
 
 /// Two tenants, and a pool that covers the whole external network 192.0.2.0/29.
 fn world(version: u32) -> World {
-    let mut world = World::new();
-    world.upgrade(version);
+    let mut world = World::at(version).with_host();
     world.created(&Urn::global(Kind::Tenant, "t2"), json!({"owners": ["alice"]}));
     world.created(&Urn::in_tenant(Kind::Workspace, "t2", "w1"), json!({}));
     world.created(&Urn::global(Kind::AddressPool, "p"), json!({"blocks": ["192.0.2.0/29"]}));

@@ -9,7 +9,6 @@ use crate::core::command::backups::FoundBackup;
 use crate::core::object::{BackupDetail, Detail, Object, TargetDetail};
 use crate::core::spec::Spec;
 use crate::core::state::State;
-use crate::core::version::ClusterVersion;
 
 impl State {
     /// Returns the operators' backup targets that are not being deleted.
@@ -22,10 +21,10 @@ impl State {
 }
 
 /// Returns whether a target or bucket is new, changed or failing.
-pub fn needs_probe(state: &State, target: &Object) -> bool {
+pub fn needs_probe(target: &Object) -> bool {
     let is_sound =
         matches!(&target.detail, Detail::BackupTarget(detail) if detail.probed && detail.failure.is_none());
-    state.core().version >= ClusterVersion::WITH_BACKUP_GENERATIONS && !target.is_deleting() && !is_sound
+    !target.is_deleting() && !is_sound
 }
 
 /// Returns whether the probe of a target also has to search it for backups that the cluster does not know.

@@ -1,5 +1,5 @@
 //! Change tracking: when hosts may use it, the read statistics of backups, and which backups relied on a faulty record
-//! (`docs/design/0054-change-tracking.md`).
+//! (`docs/design/backups.md`).
 
 use std::sync::Arc;
 
@@ -16,12 +16,10 @@ use crate::core::planner::Planner;
 use crate::core::refusal::Refusal;
 use crate::core::state::State;
 use crate::core::tx::Tx;
-use crate::core::version::ClusterVersion;
 
 /// Returns whether volume files may get dirty bitmaps. All agents must know them, because a failover can take a file to any host.
 pub(super) fn may_track_changes(state: &State) -> bool {
-    state.core().version >= ClusterVersion::WITH_CHANGE_TRACKING
-        && !state.outdated_hosts().any(|host| state.lacks(host, AgentFeature::ChangeTracking))
+    !state.outdated_hosts().any(|host| state.lacks(host, AgentFeature::ChangeTracking))
 }
 
 impl Tx {

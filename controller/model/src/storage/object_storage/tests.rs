@@ -222,7 +222,6 @@ fn restore_does_not_adopt_a_key_whose_revocation_was_waiting() {
 #[test]
 fn account_is_suspended_when_its_tenant_is_deleted_without_a_suspension() {
     let mut world = World::new();
-    world.upgrade(6);
     world.connect_gateway();
     world.created(&s3_account(), json!({}));
     for urn in [s3_account(), workspace("w1"), Urn::global(Kind::Tenant, "t1")] {

@@ -28,8 +28,7 @@ fn batch_is_applied_completely_or_not_at_all() {
 
 #[test]
 fn batches_and_protection_need_cluster_version_4() {
-    let mut world = World::with_instance();
-    world.upgrade(3);
+    let mut world = World::at(3).with_instance();
     let batch = volumes(&mut world, &[1]);
     assert_eq!(world.apply(batch).unwrap_err().code, Some(ErrorCode::ClusterVersion));
     assert_eq!(world.protect(&instance("vm"), "on").unwrap_err().code, Some(ErrorCode::UnknownExtension));

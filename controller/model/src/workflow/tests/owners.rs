@@ -85,9 +85,22 @@ fn only_older_networks_take_parts_by_their_name() {
             assert_eq!(deletion(&mut world, &net)[2], "Keep internet-gateway/net NotOwned");
         } else {
             let all = ["Delete routing-table/net", "Delete network/net", "Delete internet-gateway/net"];
-            assert_eq!(deletion(&mut world, &net), all);
             world.upgrade(5);
             assert_eq!(deletion(&mut world, &net), all);
         }
     }
+}
+
+#[test]
+fn network_of_an_old_backup_is_deleted_with_its_parts() {
+    let mut world = World::for_workflows_at(4);
+    let net = network("net");
+    let table = Urn::in_network(Kind::RouteTable, "t1", "w1", "net", "net");
+    world.created(&in_workspace(Kind::InternetGateway, "net"), json!({}));
+    world.created(&net, network_spec("10.0.0.0/16"));
+    world.created(&table, routes_to("internet-gateways/net"));
+    world.restore(&world.state.clone());
+    world.apply(crate::Command::Resume(crate::ResumeCommand { without: vec!["h1".into()] })).unwrap();
+    let all = ["Delete routing-table/net", "Delete network/net", "Delete internet-gateway/net"];
+    assert_eq!(deletion(&mut world, &net), all);
 }

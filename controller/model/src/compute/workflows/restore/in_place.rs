@@ -24,7 +24,6 @@ use crate::core::planner::lookup::{has_serial_of, invalid};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
-use crate::core::version::ClusterVersion;
 
 /// The boot volume and 64 data volumes.
 const MAX_VOLUMES: usize = 65;
@@ -37,7 +36,6 @@ impl Planner<'_> {
         detail: &BackupDetail,
         request: &Restore,
     ) -> Result<(), Refusal> {
-        self.state().check_version(ClusterVersion::WITH_RESTORES_IN_PLACE)?;
         if [&request.sku, &request.volume_sku, &request.zone].into_iter().any(Option::is_some)
             || request.network != NetworkOptions::default()
         {

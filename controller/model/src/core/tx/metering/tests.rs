@@ -27,7 +27,7 @@ fn now(world: &World) -> Timestamp {
 
 #[test]
 fn instance_is_metered_from_its_placement_to_the_request_for_its_deletion() {
-    let (mut world, vm) = (World::hostless(), instance("vm"));
+    let (mut world, vm) = (World::at(1).hostless(), instance("vm"));
     world.upgrade(6);
     world.created(&volume("boot"), volume_spec(1));
     world.created(&vm, instance_spec("boot"));
@@ -171,8 +171,7 @@ fn clock_that_runs_back_counts_no_time_twice() {
 
 #[test]
 fn metering_begins_with_the_upgrade_or_with_the_restore_of_an_older_backup() {
-    let mut upgraded = World::with_running_instance();
-    upgraded.upgrade(5);
+    let mut upgraded = World::at(5).with_running_instance();
     assert!(upgraded.stored_objects().iter().all(|object| !object.contains("interval")));
     let mut restored = upgraded.clone();
     restored.restore(&upgraded.state);

@@ -24,8 +24,10 @@ fn utc(time: &str) -> Timestamp {
 
 /// Returns a cluster of version 4 with a running instance and a backup target.
 fn world() -> World {
-    let mut world = World::with_running_instance();
-    world.upgrade(4);
+    with_target(World::with_running_instance())
+}
+
+fn with_target(mut world: World) -> World {
     world.created(&Urn::global(Kind::BackupTarget, "main"), json!({ "place": "/mnt" }));
     world
 }
@@ -78,7 +80,6 @@ fn complete(world: &mut World, backup: &Urn) {
 #[test]
 fn schedule_creates_due_backups_and_prunes_old_ones() {
     let mut world = World::with_running_instance();
-    world.upgrade(3);
     world.created(&Urn::global(Kind::BackupTarget, "main"), json!({ "place": "/mnt" }));
     world.created(&schedule(), json!({ "everyHours": 24, "keep": 2 }));
     world.created(&volume("blank"), volume_spec(1));
@@ -112,7 +113,6 @@ fn schedule_creates_due_backups_and_prunes_old_ones() {
 #[test]
 fn backup_that_may_lack_changes_does_not_displace_a_sound_one() {
     let mut world = World::with_running_instance();
-    world.upgrade(3);
     world.created(&Urn::global(Kind::BackupTarget, "main"), json!({ "place": "/mnt" }));
     world.created(&schedule(), json!({ "everyHours": 24, "keep": 1 }));
     back_up(&mut world, "sound");
@@ -129,7 +129,6 @@ fn backup_that_may_lack_changes_does_not_displace_a_sound_one() {
 #[test]
 fn instance_schedule_backs_up_only_its_instances() {
     let mut world = World::with_running_instance();
-    world.upgrade(3);
     world.created(&Urn::global(Kind::BackupTarget, "main"), json!({ "place": "/mnt" }));
     world.created(&schedule(), json!({ "everyHours": 24, "keep": 1, "instanceRefs": ["instances/vm"] }));
     let [ScheduledAction::Create(urn, spec)] = &scheduled(&world.state, world.state.core().clock)[..] else {
@@ -217,8 +216,7 @@ fn schedule_names_a_source_that_does_not_exist() {
 #[test]
 fn new_schedule_leaves_the_backups_of_its_namesake_alone() {
     for (first, second) in [(4, 4), (4, 5), (5, 5)] {
-        let mut world = world();
-        world.upgrade(first);
+        let mut world = with_target(World::at(first).with_running_instance());
         world.created(&schedule(), json!({ "keep": 30 }));
         ["a", "b"].into_iter().for_each(|name| back_up(&mut world, name));
         world.deleted(&schedule());
@@ -233,7 +231,6 @@ fn new_schedule_leaves_the_backups_of_its_namesake_alone() {
 fn shorter_retention_releases_backups_only_after_a_grace_period() {
     for longer in [json!({ "keep": 9 }), json!({ "keep": 1, "keepDaily": 9 })] {
         let mut world = world();
-        world.upgrade(5);
         world.created(&schedule(), longer.clone());
         for name in ["a", "b", "c"] {
             world.clock += DAY_MS;

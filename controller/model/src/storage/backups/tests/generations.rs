@@ -4,7 +4,7 @@ use rempart_api::{Kind, Timestamp};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::lifecycle::{backup, of_volume, running, target, task};
+use super::lifecycle::{backup, of_volume, running, running_at, target, task};
 use crate::core::command::*;
 use crate::core::command::{BackupCommand, BackupEvent, ResumeCommand};
 use crate::core::object::{BackupDetail, Detail};
@@ -16,12 +16,6 @@ use crate::{
 };
 
 const DAY_MS: i64 = 24 * 3_600_000;
-
-fn upgraded() -> World {
-    let mut world = running();
-    world.upgrade(4);
-    world
-}
 
 fn detail(world: &World, name: &str) -> BackupDetail {
     let Detail::Backup(detail) = &world.get(&backup(name)).detail else { panic!() };
@@ -63,7 +57,7 @@ fn is_verified(world: &World, name: &str) -> bool {
 
 #[test]
 fn a_backup_has_the_size_of_its_snapshot() {
-    let mut world = upgraded();
+    let mut world = running();
     world.created(&backup("b"), of_volume("data"));
     world.updated(&volume("data"), volume_spec(2));
     world.report("h1");
@@ -76,7 +70,7 @@ fn a_backup_has_the_size_of_its_snapshot() {
 
 #[test]
 fn deleting_the_base_restarts_an_unfinished_backup() {
-    let mut world = upgraded();
+    let mut world = running();
     store(&mut world, "a");
     store(&mut world, "b");
     begin(&mut world, "c");
@@ -93,7 +87,7 @@ fn deleting_the_base_restarts_an_unfinished_backup() {
 
 #[test]
 fn inherited_chunks_are_read_weekly_even_if_no_backup_is_a_week_old() {
-    let mut world = upgraded();
+    let mut world = running();
     store_and_verify(&mut world, "d0");
     for day in 1..=7 {
         world.clock += DAY_MS;
@@ -109,7 +103,7 @@ fn inherited_chunks_are_read_weekly_even_if_no_backup_is_a_week_old() {
 
 #[test]
 fn an_increment_does_not_verify_a_backup_whose_base_is_damaged() {
-    let mut world = upgraded();
+    let mut world = running();
     store_and_verify(&mut world, "a");
     store(&mut world, "b");
     world.back_up(&backup("a"), BackupEvent::Checked(false));
@@ -120,7 +114,7 @@ fn an_increment_does_not_verify_a_backup_whose_base_is_damaged() {
 
 #[test]
 fn format_1_is_written_before_the_upgrade_and_by_older_agents() {
-    let mut world = running();
+    let mut world = running_at(3);
     begin(&mut world, "b");
     assert_eq!(detail(&world, "b").generation, None);
     let (host, uid) = ("h1".into(), world.get(&backup("b")).uid);
@@ -138,13 +132,10 @@ fn format_1_is_written_before_the_upgrade_and_by_older_agents() {
 
 #[test]
 fn a_target_is_probed_when_it_is_saved_and_while_it_fails() {
-    let due = |world: &World| {
-        world.state.of_kind(Kind::BackupTarget).filter(|target| needs_probe(&world.state, target)).count()
-    };
+    let due =
+        |world: &World| world.state.of_kind(Kind::BackupTarget).filter(|target| needs_probe(target)).count();
     let probed = |version, failure| BackupEvent::Probed(ProbedTarget { version, failure, unlisted: None });
     let mut world = running();
-    assert_eq!(due(&world), 0);
-    world.upgrade(4);
     assert_eq!(due(&world), 1);
     world.back_up(&target(), probed(1, failure("BackupTargetUnavailable")));
     assert_eq!((world.status(&target())["state"].as_str(), due(&world)), (Some("error"), 1));
@@ -159,7 +150,7 @@ fn a_target_is_probed_when_it_is_saved_and_while_it_fails() {
 
 #[test]
 fn a_restored_cluster_verifies_its_backups_again_and_lists_forgotten_ones() {
-    let mut world = upgraded();
+    let mut world = running();
     store_and_verify(&mut world, "old");
     let saved = world.state.clone();
     store_and_verify(&mut world, "new");
@@ -205,9 +196,7 @@ fn a_restored_cluster_verifies_its_backups_again_and_lists_forgotten_ones() {
 
 #[test]
 fn untracked_changes_put_the_backups_since_the_last_full_read_in_doubt() {
-    let mut world = upgraded();
-    world.upgrade(5);
-    world.upgrade(6);
+    let mut world = running_at(6);
     let backups = [
         ("a", Some(1024)),
         ("other-a", Some(1024)),
@@ -249,17 +238,15 @@ fn untracked_changes_put_the_backups_since_the_last_full_read_in_doubt() {
 
 #[test]
 fn the_default_target_is_on_another_disk_if_possible() {
-    let mut world = upgraded();
-    (5..=7).for_each(|version| world.upgrade(version));
+    let mut world = running();
     world.created(&target().with_name("demo"), json!({ "place": "/mnt/demo", "sameDisk": true }));
     world.created(&backup("monday"), of_volume("data"));
     assert_eq!(detail(&world, "monday").target_urn(), target());
 }
 
 #[test]
-fn changes_are_tracked_only_while_every_controller_and_agent_is_upgraded() {
-    let mut world = upgraded();
-    world.upgrade(5);
+fn changes_are_tracked_only_while_every_agent_is_upgraded() {
+    let mut world = running();
     let is_tracked = |world: &mut World, name| {
         store(world, name);
         crate::storage::snapshots::desired::desired_snapshot(world.get(&backup(name))).track_changes
@@ -270,8 +257,6 @@ fn changes_are_tracked_only_while_every_controller_and_agent_is_upgraded() {
         world.join(host, "a", report);
     };
     run_agent(&mut world, "h1", "0.5.0");
-    assert!(!is_tracked(&mut world, "a"));
-    world.upgrade(6);
     assert!(is_tracked(&mut world, "b"));
     run_agent(&mut world, "h2", "0.4.0");
     assert!(!is_tracked(&mut world, "c"));

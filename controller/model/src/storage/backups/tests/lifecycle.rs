@@ -33,8 +33,11 @@ pub(super) fn task<'a>(world: &'a World, name: &str) -> Option<(BackupTask, Opti
 
 /// Returns a world with a running instance with `boot` and `data`, 1 GB each, and a backup target.
 pub(super) fn running() -> World {
-    let mut world = World::with_running_instance();
-    world.upgrade(3);
+    running_at(crate::ClusterVersion::NEWEST.0)
+}
+
+pub(super) fn running_at(version: u32) -> World {
+    let mut world = World::at(version).with_running_instance();
     world.created(&target(), json!({ "place": "/mnt/backups" }));
     world.created(&volume("data"), volume_spec(1));
     world.updated(&instance("vm"), instance_with("boot", data_volumes(&["data"])));

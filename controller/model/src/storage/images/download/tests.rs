@@ -18,7 +18,6 @@ fn spec(changes: Value) -> Value {
 
 fn downloading() -> World {
     let mut world = World::with_running_instance();
-    world.upgrade(5);
     world.created(&image(), spec(json!({"refresh": "weekly"})));
     world
 }
@@ -90,8 +89,7 @@ fn an_invalid_source_is_refused_with_its_field() {
 
 #[test]
 fn downloads_need_cluster_version_5() {
-    let mut world = World::with_running_instance();
-    world.upgrade(4);
+    let mut world = World::at(4).with_running_instance();
     assert_eq!(world.put(&image(), spec(json!({}))).unwrap_err().code, Some(ErrorCode::ClusterVersion));
 }
 

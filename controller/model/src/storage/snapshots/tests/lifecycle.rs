@@ -29,7 +29,6 @@ fn storage_gb(world: &World) -> Value {
 /// A running instance with `boot` and `data`, 1 GB each, at version 3.
 fn running() -> World {
     let mut world = World::with_running_instance();
-    world.upgrade(3);
     world.created(&volume("data"), volume_spec(1));
     world.updated(&instance("vm"), instance_with("boot", data_volumes(&["data"])));
     world.report("h1");
@@ -79,7 +78,7 @@ fn instance_snapshot_covers_all_volumes() {
 
 #[test]
 fn invalid_snapshot_request_is_refused() {
-    let mut world = World::with_active_instance();
+    let mut world = World::at(2).with_active_instance();
     refused(world.put(&snapshot("s"), of_volume("boot")), RefusalClass::Conflict, "cluster version 3");
     let mut world = running();
     for spec in [json!({}), json!({ "blockStorageRef": "boot", "instanceRef": "vm" })] {

@@ -13,8 +13,7 @@ fn snapshot() -> Urn {
 
 /// The stopped instance `vm` with the volumes `boot` and `data`, a snapshot that was taken at `version`, and the unused volume `new`.
 fn with_snapshot(version: u32, spec: Value) -> World {
-    let mut world = World::with_active_instance();
-    world.upgrade(version);
+    let mut world = World::at(version).with_active_instance();
     world.created(&volume("data"), volume_spec(1));
     world.created(&volume("new"), volume_spec(1));
     attach(&mut world, "vm", "boot", &["data"]);

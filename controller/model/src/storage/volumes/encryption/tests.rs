@@ -26,7 +26,7 @@ fn is_encrypted(world: &World, name: &str) -> bool {
 
 #[test]
 fn volume_keeps_its_initial_encryption() {
-    let mut world = World::with_active_instance();
+    let mut world = World::at(1).with_active_instance();
     put_sku(&mut world, "luks").unwrap();
     world.created(&volume("early"), volume_spec(1));
     assert!(!is_encrypted(&world, "early"), "controllers are about that would not know");
@@ -46,7 +46,6 @@ fn volume_keeps_its_initial_encryption() {
 fn a_copy_keeps_the_encryption_of_its_source_unless_the_request_waives_it() {
     for mode in ["luks", "customer-key"] {
         let mut world = World::with_active_instance();
-        world.upgrade(7);
         put_sku(&mut world, mode).unwrap();
         world.created(&volume("data"), volume_spec(1));
         world.updated(&instance("vm"), instance_with("boot", data_volumes(&["data"])));
@@ -85,7 +84,6 @@ fn a_rebuild_keeps_the_encryption_that_the_sku_no_longer_has() {
 #[test]
 fn an_image_of_an_encrypted_volume_is_refused() {
     let mut world = World::with_active_instance();
-    world.upgrade(3);
     put_sku(&mut world, "luks").unwrap();
     world.created(&volume("data"), volume_spec(1));
     world.updated(&instance("vm"), instance_with("boot", data_volumes(&["data"])));
@@ -99,7 +97,6 @@ fn an_image_of_an_encrypted_volume_is_refused() {
 #[test]
 fn instance_is_not_failed_while_unlocked_volume_provisions() {
     let mut world = World::with_active_instance();
-    world.upgrade(3);
     world.created(&volume("data"), volume_spec(1));
     world.updated(&instance("vm"), instance_with("boot", data_volumes(&["data"])));
     for (reason, state, steps) in [
@@ -154,7 +151,6 @@ fn first_customer_key_is_permanent_and_delete_needs_none() {
         })))
     };
     let mut world = World::with_active_instance();
-    world.upgrade(3);
     put_sku(&mut world, "customer-key").unwrap();
     world.created(&volume("data"), volume_spec(1));
     refused(unlock(&mut world, "boot", "a"), RefusalClass::Conflict, "does not need to be unlocked");

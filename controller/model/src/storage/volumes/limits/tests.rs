@@ -45,7 +45,7 @@ fn sku_limits_apply_once_enabled() {
 
 #[test]
 fn invalid_limit_is_refused_once_limits_are_supported() {
-    let mut world = World::with_active_instance();
+    let mut world = World::at(1).with_active_instance();
     let invalid = [(LIMITS, "yes"), (BANDWIDTH, "60 MB")];
     assert_eq!(put(&mut world, 100, &invalid[..1]), Ok(vec![]), "an operator's note");
     world.upgrade(3);
@@ -55,7 +55,7 @@ fn invalid_limit_is_refused_once_limits_are_supported() {
 
 #[test]
 fn misspelt_extension_is_refused_but_free_form_is_not() {
-    let mut world = World::with_active_instance();
+    let mut world = World::at(1).with_active_instance();
     let invalid = ("rempart.storage/bandwith", "60");
     assert_eq!(put(&mut world, 100, &[invalid]), Ok(vec![]), "as it was before");
     world.upgrade(3);

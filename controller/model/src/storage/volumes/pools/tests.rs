@@ -11,7 +11,6 @@ use crate::fleet::placement;
 /// `h1` and `h2` share a pool of 10 GB; `h0` has another one of that name. `vm` is on `h1`, with `boot` in the pool.
 fn pooled() -> World {
     let mut world = World::hostless();
-    world.upgrade(3);
     let spec = json!({"iops": 100, "minVolumeSize": 1, "type": "remote-durable"});
     let mut sku = world.put_command(&Urn::in_tenant(Kind::StorageSku, "public", "rd100"), spec);
     sku.extensions.insert(POOL.to_owned(), "nas".to_owned());

@@ -17,8 +17,7 @@ fn released_spec_keeps_its_stored_form() {
 fn every_new_field_requires_cluster_version_4() {
     let fields = json!({ "allInstances": true, "at": "02:00", "timeZone": "UTC", "keepDaily": 0, "keepWeekly": 1, "keepMonthly": 1 });
     for (field, value) in fields.as_object().unwrap() {
-        let mut world = World::new();
-        world.upgrade(3);
+        let mut world = World::at(3).with_host();
         let mut spec = json!({});
         spec[field] = value.clone();
         assert!(world.put(&schedule(), spec.clone()).is_err(), "{field}");
