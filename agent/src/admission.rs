@@ -16,7 +16,6 @@ use std::time::Duration;
 use rempart_proto::refusal::HostRefusal;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use tonic::{Code, Status};
 
 use crate::durable;
 use crate::identity::{Controllers, IdentityVerdict, query_leader};
@@ -46,21 +45,6 @@ impl AdmissionState {
     pub fn allows_starts(self) -> bool {
         matches!(self, Self::Offline | Self::Current)
     }
-}
-
-/// Returns the refusal of this host's identity that `status` carries, if any. The code alone does not identify one: an expired
-/// certificate, and a restored cluster that does not know the host yet, have the same codes.
-pub fn refusal(status: &Status) -> Option<HostRefusal> {
-    HostRefusal::of(status).or_else(|| unmarked_refusal(status))
-}
-
-/// Recognises a refusal by its message, because controllers up to 0.2.0 send no marker.
-fn unmarked_refusal(status: &Status) -> Option<HostRefusal> {
-    let is_denied = matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied);
-    let message = status.message();
-    let refusal =
-        if message.contains("was revoked") { HostRefusal::Revoked } else { HostRefusal::NotEnrolled };
-    (is_denied && message.starts_with("host ")).then_some(refusal)
 }
 
 /// Shared handle to the [`AdmissionState`]. The default is offline and stores nothing.
@@ -201,24 +185,6 @@ mod tests {
         admission.desired_state_accepted(true);
         assert_eq!(admission.state(), AdmissionState::Current);
         assert_eq!(restart().state(), AdmissionState::Pending);
-    }
-
-    #[test]
-    fn marker_decides_and_the_message_counts_only_without_one() {
-        use HostRefusal::{NotEnrolled, Revoked};
-        assert_eq!(refusal(&Revoked.mark(Status::unauthenticated("any text"))), Some(Revoked));
-        assert_eq!(
-            refusal(&NotEnrolled.mark(Status::unauthenticated("host h1 was revoked"))),
-            Some(NotEnrolled)
-        );
-        for (status, expected) in [
-            (Status::unauthenticated("host h1 was revoked; to readmit it"), Some(Revoked)),
-            (Status::permission_denied("host h1 is not enrolled, or was deleted"), Some(NotEnrolled)),
-            (Status::unauthenticated("the certificate of host h1 has expired"), None),
-            (Status::failed_precondition("host h1 was revoked"), None),
-        ] {
-            assert_eq!(refusal(&status), expected, "{status}");
-        }
     }
 
     #[tokio::test(start_paused = true)]

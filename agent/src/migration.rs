@@ -21,7 +21,6 @@ mod files;
 mod libvirt_paths;
 mod listener;
 mod live;
-mod mirror;
 mod preflight;
 mod receive;
 mod relay;

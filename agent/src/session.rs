@@ -372,7 +372,7 @@ impl Session {
 
 impl SessionEnd {
     fn of_status(status: &Status) -> Self {
-        match crate::admission::refusal(status) {
+        match HostRefusal::of(status) {
             Some(refusal) => Self::Refused(refusal, status.message().to_owned()),
             None => Self::Lost(status.to_string()),
         }

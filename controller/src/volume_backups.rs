@@ -24,8 +24,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rempart_identity::require_host;
 use rempart_model::{
-    BackupCommand, BackupEvent, BackupTask, Command, Detail, Failure, Object, Spec, State, VOLUME_GROWN,
-    backup_task, backups_to_reverify, is_forgotten,
+    BackupCommand, BackupEvent, BackupTask, Command, Detail, Object, State, backup_task, backups_to_reverify,
+    is_forgotten,
 };
 use rempart_proto::backup::v1 as wire;
 use rempart_proto::backup::v1::backups_server::{Backups as BackupsRpc, BackupsServer};
@@ -77,24 +77,14 @@ struct Inner {
 struct BackupWorker {
     host: String,
     of_tenants: bool,
-    /// Whether the host's agent supports format 2 and probes.
-    knows_generations: bool,
 }
 
-/// Returns a failure if a volume has grown since the request: an agent that knows only format 1 would copy only the old size.
-fn growth_failure(state: &State, backup: &Object) -> Option<Failure> {
-    let Detail::Backup(backup) = &backup.detail else { return None };
-    let has_grown = backup.disks().any(|disk| {
-        let spec = state.by_uid(disk.volume_uid).map(|volume| &volume.spec);
-        matches!(spec, Some(Spec::BlockStorage(spec)) if spec.size_gb > disk.size_gb)
-    });
-    has_grown.then(|| Failure {
-        reason: VOLUME_GROWN.to_owned(),
-        message: "The volume was enlarged after the backup was requested. The backup will continue once the installation's \
-            upgrade is complete; alternatively, delete it and create a new one."
-            .to_owned(),
-        detail: "upgrade this host's agent".to_owned(),
-    })
+/// Refuses an agent that would treat every backup as one in format 1.
+fn check_format(knows_generations: bool) -> Result<(), Status> {
+    if knows_generations {
+        return Ok(());
+    }
+    Err(Status::failed_precondition("this host's agent is too old for backups; upgrade it"))
 }
 
 /// A lease or backoff that keeps a backup from being assigned.
@@ -206,15 +196,13 @@ impl BackupDispatcher {
             let Some(object) = free.filter(|object| Job::of(state, object).as_ref() == Some(job)) else {
                 return false;
             };
-            let Detail::Backup(detail) = &object.detail else { return worker.knows_generations };
+            let Detail::Backup(detail) = &object.detail else { return true };
             // Format 1 needs a single writer. In format 2 this only avoids duplicate reads, and never delays a new backup.
-            let may_overlap = job.task == Some(BackupTask::Store)
-                && detail.generation.is_some()
-                && worker.knows_generations;
+            let may_overlap = job.task == Some(BackupTask::Store) && detail.generation.is_some();
             let is_busy = || {
                 holds.values().flat_map(|hold| &hold.volumes).any(|volume| detail.contains_volume(*volume))
             };
-            (worker.knows_generations || detail.stored_generation().is_none()) && (may_overlap || !is_busy())
+            may_overlap || !is_busy()
         })?;
         let object = state.by_uid(job.uid)?;
         let (volumes, lease_time) = match &object.detail {
@@ -290,8 +278,8 @@ impl BackupsRpc for BackupDispatcher {
         &self,
         request: Request<wire::NextRequest>,
     ) -> Result<Response<wire::NextResponse>, Status> {
-        let wire::NextRequest { of_tenants, knows_generations } = *request.get_ref();
-        let worker = BackupWorker { host: require_host(&request)?, of_tenants, knows_generations };
+        let worker = BackupWorker { host: require_host(&request)?, of_tenants: request.get_ref().of_tenants };
+        check_format(request.get_ref().knows_generations)?;
         let deadline = Instant::now() + LONG_POLL_TIMEOUT;
         let (mut queues, mut leadership) = (self.0.queue.subscribe(), self.0.node.leadership());
         self.release(&worker);
@@ -300,11 +288,6 @@ impl BackupsRpc for BackupDispatcher {
             let queue = queues.borrow_and_update().clone();
             let state = self.0.replica.state();
             if let Some((object, task)) = self.pick(&state, &queue, &worker) {
-                let is_legacy_store = task == Some(BackupTask::Store) && !knows_generations;
-                if let Some(failure) = growth_failure(&state, object).filter(|_| is_legacy_store) {
-                    self.submit(worker.host.clone(), object.uid, BackupEvent::Failed(failure)).await?;
-                    continue;
-                }
                 let (sealer, mut next) = (&*self.0.sealer, wire::NextResponse::default());
                 match task {
                     Some(task) => next.task = Some(BackupDescriptor::of(&state, sealer, object)?.task(task)?),
@@ -364,9 +347,7 @@ impl BackupsRpc for BackupDispatcher {
         let backup = state.by_uid(from.backup).ok_or_else(not_found)?;
 
         let opened = BackupDescriptor::of(&state, &self.0.sealer, backup)?.to_restore(from.volume)?;
-        if opened.generation.is_some() && !request.knows_generations {
-            return Err(Status::failed_precondition("the backup is in format 2; upgrade this host's agent"));
-        }
+        check_format(request.knows_generations)?;
         tracing::info!(host, volume = %volume.uid, backup = %backup.uid, "host is restoring a volume");
         Ok(Response::new(opened))
     }

@@ -7,12 +7,13 @@ use rempart_identity::Certificate;
 use rempart_proto::enrol::v1::RenewRequest;
 use rempart_proto::enrol::v1::enrolment_client::EnrolmentClient;
 use rempart_proto::enrol::v1::renew_response::Outcome;
+use rempart_proto::refusal::HostRefusal;
 use tokio::task::JoinSet;
 use tonic::Status;
 
 use super::controllers::Controllers;
 use super::host_identity::HostIdentity;
-use crate::admission::{Admission, refusal};
+use crate::admission::Admission;
 use crate::stop::StopSignal;
 
 const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
@@ -82,7 +83,7 @@ async fn renew(controllers: &Controllers, admission: &Admission) -> Result<Certi
                     }
                     address = redirect.leader_address;
                 }
-                Err(status) if refusal(&status).is_some() => {
+                Err(status) if HostRefusal::of(&status).is_some() => {
                     admission.refuse(status.message());
                     return Err(format!("{address}: refused: {}", status.message()));
                 }
@@ -125,7 +126,7 @@ pub async fn query_leader(controllers: &Controllers) -> Option<IdentityVerdict> 
     while let Some(answer) = answers.join_next().await {
         match answer {
             Ok(Ok(Outcome::Certificate(_))) => return Some(IdentityVerdict::Admitted),
-            Ok(Err(status)) if refusal(&status).is_some() => {
+            Ok(Err(status)) if HostRefusal::of(&status).is_some() => {
                 return Some(IdentityVerdict::Refused(status.message().to_owned()));
             }
             _ => {}

@@ -3,7 +3,6 @@
 //! The source opens one mutual TLS connection for each [`Purpose`]. Messages are JSON, preceded by their length; fields may only be
 //! added, with a default. The target confirms each request with a `Result`.
 
-use super::mirror::MirrorTarget;
 use super::{MigrationError, Result};
 use crate::desired::Blob;
 use crate::disk::source::RbdAccess;
@@ -28,9 +27,17 @@ const CANCEL_POLL: Duration = Duration::from_millis(200);
 pub(super) struct Open {
     pub(super) migration: Uuid,
     pub(super) purpose: Purpose,
-    /// The source's method. The target confirms [`Purpose::Files`] with the same value if it supports that, and else with `None`.
-    #[serde(default)]
-    pub(super) mirror_target: Option<MirrorTarget>,
+    /// The target confirms [`Purpose::Files`] with the same value.
+    pub(super) mirror_target: MirrorTarget,
+}
+
+/// The file on the target into which QEMU mirrors the overlay of a running guest. Agents of 0.5.0 need it on the wire.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum MirrorTarget {
+    /// The copy of the volume, which is inconsistent from the start of the mirror until the handover. Another overlay would fail under
+    /// AppArmor, whose profile denies all writes to a backing file.
+    Volume,
 }
 
 /// The use of a connection.
@@ -68,7 +75,7 @@ pub(super) struct OfferedVolume {
     pub(super) uid: Uuid,
     /// The base image that backs its file.
     pub(super) image: Option<Blob>,
-    /// Whether the target must create an overlay on it, for [`MirrorTarget::Overlay`].
+    /// Always false. Agents of 0.5.0 need it on the wire.
     pub(super) has_overlay: bool,
     /// A key that only its tenant and the source have.
     pub(super) key: Option<String>,

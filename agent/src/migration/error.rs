@@ -16,12 +16,8 @@ pub(super) enum MigrationError {
     Action(ActionError),
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// The agent on the named side cannot use [`super::mirror::MirrorTarget::Volume`], and the target needs that.
-    #[error(
-        "the {0}'s agent is too old to migrate the local volumes of a running guest under AppArmor; upgrade that agent first, \
-         which does not interrupt its guests"
-    )]
-    AgentTooOld(&'static str),
+    #[error("the target's agent is too old; upgrade it, which does not interrupt its guests")]
+    TargetTooOld,
     #[error("this host no longer has the key of {0}; its tenant must unlock it again")]
     VolumeLocked(String),
     /// The step must be repeated once something else has happened.

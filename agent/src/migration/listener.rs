@@ -73,8 +73,7 @@ impl Migrations {
         channel.cancelled = is_closed.clone();
         match purpose {
             Purpose::Files => {
-                let checked = self.check_source_method(migration, mirror_target.unwrap_or_default());
-                channel.reply(checked.map(|()| mirror_target))?;
+                channel.reply(Ok(mirror_target))?;
                 self.receive_files(migration, &mut channel)
             }
             Purpose::HandOver => {

@@ -9,7 +9,6 @@
 
 use super::channel::{Cancelled, Layout, Purpose};
 use super::cpu_check::CpuCheck;
-use super::mirror::{Mirror, MirrorTarget};
 use super::relay::{self, TargetComplete};
 use super::source::{HandOverChannel, ProgressMeter};
 use super::{MigrationError, Migrations, Result};
@@ -74,7 +73,7 @@ impl Migrations {
         self: &Arc<Self>,
         migration: &Migration,
         guest: &Domain,
-        mirror: &Mirror,
+        mirrored: &[GuestDisk],
         layout: &Layout,
         handover: HandOverChannel,
         meter: ProgressMeter<'_>,
@@ -82,7 +81,7 @@ impl Migrations {
         let instance = guest.uuid;
         let (migrator, libvirt) = (&self.context.migrator, &self.context.libvirt);
         let qemu = libvirt.qemu(instance)?.ok_or(MigrationError::GuestStopped)?;
-        let definition = self.definition_on_target(guest, mirror, layout)?;
+        let definition = self.definition_on_target(guest, mirrored, layout)?;
         let (link, event) = ControlLink::new();
         libvirt.run_dir.create_sockets(migration.uid, migrator.qemu_owner()?)?;
         // libvirt and QEMU connect to local sockets. The agents relay those over mutual TLS, so libvirt needs no network port.
@@ -97,7 +96,7 @@ impl Migrations {
             control_socket: listen(Purpose::Control)?,
             memory_socket: listen(Purpose::Memory)?,
             disks_socket: listen(Purpose::Disks)?,
-            disks: mirror.disks.iter().map(|disk| target_name(disk.slot)).collect(),
+            disks: mirrored.iter().map(|disk| target_name(disk.slot)).collect(),
             bandwidth_mib: self.bandwidth_mib(migration),
             pauses_guest: !survey.tracks_all_writes && std::env::var_os(UNSAFE_LIVE).is_none(),
         };
@@ -159,7 +158,12 @@ impl Migrations {
     }
 
     /// Returns the running guest's definition with the target's paths and Ceph users.
-    fn definition_on_target(&self, guest: &Domain, mirror: &Mirror, layout: &Layout) -> Result<String> {
+    fn definition_on_target(
+        &self,
+        guest: &Domain,
+        mirrored: &[GuestDisk],
+        layout: &Layout,
+    ) -> Result<String> {
         let (host, ledger) = (&self.context.executor.host, self.ledger());
         let moves = [
             (host.data.root().to_owned(), layout.data_dir.clone()),
@@ -171,13 +175,11 @@ impl Migrations {
             document = definition::without_base_image(&document, &format!("{volume}.qcow2"));
         }
         for (volume, slot) in &guest.attached.disks {
-            let is_mirrored = mirror.disks.iter().any(|disk| disk.volume == *volume);
+            let is_mirrored = mirrored.iter().any(|disk| disk.volume == *volume);
             let source = match layout.in_ceph.get(volume) {
                 Some(access) => DiskSource::Rbd(access.clone()),
                 // QEMU sends only the clusters of the overlay, so writing them into the copied volume commits that overlay.
-                None if is_mirrored && mirror.target == MirrorTarget::Volume => {
-                    DiskSource::File(DataDir::new(&layout.data_dir).volume_file(*volume))
-                }
+                None if is_mirrored => DiskSource::File(DataDir::new(&layout.data_dir).volume_file(*volume)),
                 None => continue,
             };
             let encrypted = ledger.volumes.get(volume).is_some_and(|record| record.volume.encrypted);

@@ -4,7 +4,6 @@
 //! also gives the target the tenant's keys, so the guest can start there even if the source's agent restarts during the shutdown.
 
 use super::channel::{Layout, Offer, Purpose, connection_error};
-use super::mirror::{Mirror, MirrorTarget};
 use super::receive::check_space;
 use super::{MigrationError, Migrations, Result};
 use crate::desired::migration::Migration;
@@ -36,12 +35,11 @@ impl Migrations {
     fn send_trial_offer(self: &Arc<Self>, migration: &Migration) -> Result<()> {
         self.check_keys_of_guest(migration)?;
         self.check_unshared(migration)?;
-        let offer = self.offer(migration, &Mirror { disks: Vec::new(), target: MirrorTarget::Volume })?;
+        let offer = self.offer(migration)?;
         let mut channel = self.open(migration, Purpose::Files, self.cancelled(migration.uid))?;
         channel
             .send(&Offer { preflight: Some(" ".repeat(PADDING_BYTES)), ..offer })
             .map_err(connection_error)?;
-        // An agent of 0.3.0 responds too, and then logs that the files are missing.
         channel.outcome::<Layout>().map(drop)
     }
 

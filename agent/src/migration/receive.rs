@@ -170,15 +170,11 @@ impl Migrations {
     fn complete_volumes(&self, offer: &Offer) -> Result<()> {
         let executor = &self.context.executor;
         for offered in &offer.volumes {
-            let (path, key) =
-                (executor.host.data.volume_file(offered.uid), executor.ledger.keys().of(offered.uid));
+            let key = executor.ledger.keys().of(offered.uid);
             let missing = || MigrationError::MissingOnTarget(offered.uid);
             // The source may have changed a shared volume since the preparation.
             executor.disks.volume(offered.uid)?.reload()?.ok_or_else(missing)?;
             executor.give_ceph_key(offered.uid)?;
-            if offered.has_overlay {
-                overlay::create(VolumePath { path: &path, key: key.as_ref() })?;
-            }
             key.map(|key| executor.hypervisor.set_key(offered.uid, &key)).transpose()?;
         }
         Ok(())

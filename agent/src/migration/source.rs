@@ -4,10 +4,9 @@
 //! safe at any point before that record, because nothing else lets the target run.
 
 use super::channel::{
-    Cancelled, Channel, HandOver, Layout, Offer, OfferedVolume, Open, Purpose, connection_error,
+    Cancelled, Channel, HandOver, Layout, MirrorTarget, Offer, OfferedVolume, Open, Purpose, connection_error,
 };
 use super::files::{self, FileHead, FileRole, Throttle};
-use super::mirror::{Mirror, MirrorTarget};
 use super::{MigrationError, Migrations, Result};
 use crate::desired::Origin;
 use crate::desired::migration::{Migration, MigrationOrder};
@@ -89,11 +88,10 @@ impl Migrations {
         }
         self.check_unshared(migration)?;
         // The connection comes before the overlays, so that an unreachable target leaves the guest untouched.
-        let (mut channel, target) = self.connect(migration, Purpose::Files, self.cancelled(migration.uid))?;
-        self.check_target_method(migration, target)?;
-        let mirror = Mirror { disks: self.add_overlays(migration, guest.as_ref())?, target };
+        let mut channel = self.open(migration, Purpose::Files, self.cancelled(migration.uid))?;
+        let mirrored = self.add_overlays(migration, guest.as_ref())?;
         // The target answers the offer with its directories, and with the base images that it lacks.
-        channel.send(&self.offer(migration, &mirror)?).map_err(connection_error)?;
+        channel.send(&self.offer(migration)?).map_err(connection_error)?;
         let layout: Layout = channel.outcome()?;
         let mut meter = ProgressMeter { migrations: self, uid: migration.uid, file_bytes: 0, reported: None };
         let sent = self.send_files(migration, &mut channel, &layout, &mut meter);
@@ -111,7 +109,7 @@ impl Migrations {
             serial_log_bytes,
         };
         match guest {
-            Some(guest) => self.send_guest(migration, &guest, &mirror, &layout, handover, meter),
+            Some(guest) => self.send_guest(migration, &guest, &mirrored, &layout, handover, meter),
             None => self.hand_over(migration, handover),
         }
     }
@@ -157,22 +155,13 @@ impl Migrations {
         })
     }
 
+    /// Opens a connection to the target.
     pub(super) fn open(
         &self,
         migration: &Migration,
         purpose: Purpose,
         cancelled: Cancelled,
     ) -> Result<Channel> {
-        Ok(self.connect(migration, purpose, cancelled)?.0)
-    }
-
-    /// Opens a connection to the target, and returns it with the method that both agents support.
-    fn connect(
-        &self,
-        migration: &Migration,
-        purpose: Purpose,
-        cancelled: Cancelled,
-    ) -> Result<(Channel, MirrorTarget)> {
         let address = migration.peer_address.ok_or(MigrationError::NoTargetAddress)?;
         let connecting =
             rempart_identity::host_to_host::connect(&self.context.credentials, address, &migration.peer_key);
@@ -181,10 +170,13 @@ impl Migrations {
             .block_on(connecting)
             .map_err(|error| MigrationError::CannotConnect(address, error.into()))?;
         let mut channel = Channel::new(stream, self.runtime.clone(), cancelled);
-        let mirror_target = Some(MirrorTarget::Volume);
+        let mirror_target = MirrorTarget::Volume;
         channel.send(&Open { migration: migration.uid, purpose, mirror_target }).map_err(connection_error)?;
         let agreed: Option<MirrorTarget> = channel.outcome()?;
-        Ok((channel, agreed.unwrap_or_default()))
+        if purpose == Purpose::Files && agreed.is_none() {
+            return Err(MigrationError::TargetTooOld);
+        }
+        Ok(channel)
     }
 
     /// Makes the files to copy read-only, by giving a running guest overlays. Returns the disks that have one.
@@ -200,7 +192,7 @@ impl Migrations {
             while overlay::exists(&path) {
                 executor.merge_overlay(volume, user)?;
             }
-            // The target has no journal for the bitmaps, and an older agent could not restore a snapshot while they exist.
+            // The target has no journal for the bitmaps.
             executor.stop_tracking(volume, user);
             let (Some(slot), Some(record)) = (slot, ledger.volumes.get(&volume)) else { continue };
             self.check_key(volume)?;
@@ -238,7 +230,7 @@ impl Migrations {
         Err(MigrationError::NoSpaceForOverlays)
     }
 
-    pub(super) fn offer(&self, migration: &Migration, mirror: &Mirror) -> Result<Offer> {
+    pub(super) fn offer(&self, migration: &Migration) -> Result<Offer> {
         let (executor, ledger) = (&self.context.executor, self.ledger());
         let volume = |(uid, shared): (Uuid, bool)| {
             let path = executor.host.data.volume_file(uid);
@@ -249,8 +241,7 @@ impl Migrations {
             Ok(OfferedVolume {
                 uid,
                 image: file.base.and(record.volume.source.clone()),
-                has_overlay: mirror.target == MirrorTarget::Overlay
-                    && mirror.disks.iter().any(|disk| disk.volume == uid),
+                has_overlay: false,
                 key: key.map(|key| key.text().to_owned()),
                 allocated_bytes: match shared {
                     true => 0,

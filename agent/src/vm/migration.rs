@@ -1,17 +1,12 @@
 //! The hypervisor's part in a live migration. Only libvirt implements it.
 
 use super::{GuestDisk, HypervisorError};
-use std::path::Path;
 use uuid::Uuid;
 
 /// The operations of a live migration's source and target. Calls block.
 pub trait Migrator: Send + Sync + 'static {
     /// Returns the user and group that QEMU runs as.
     fn qemu_owner(&self) -> Result<(u32, u32), HypervisorError>;
-    /// Returns whether AppArmor confines this host's guests.
-    fn uses_apparmor(&self) -> Result<bool, HypervisorError>;
-    /// Returns whether AppArmor confines the guests of the host whose hypervisor service `socket` leads to.
-    fn peer_uses_apparmor(&self, socket: &Path) -> Result<bool, HypervisorError>;
     /// Redirects a running guest's writes to existing overlays, all at once. Each disk's source is its overlay.
     fn use_overlays(&self, uuid: Uuid, disks: &[GuestDisk]) -> Result<(), HypervisorError>;
     /// Returns the definition with which a running guest can continue elsewhere, in the hypervisor's format.

@@ -148,7 +148,7 @@ pub use standing::{Audience, limit_seconds, scaled, standing};
 pub use storage::backups::lineage::{GenerationRetention, base_of, inherited_verification, retention};
 pub use storage::backups::targets::{is_forgotten, needs_probe, needs_scan};
 pub use storage::backups::{
-    BackupTask, ScheduledAction, VOLUME_GROWN, backup_task, backups_of, backups_to_reverify, check_time_zone,
+    BackupTask, ScheduledAction, backup_task, backups_of, backups_to_reverify, check_time_zone,
     schedule_reports, scheduled, select_default_sources, volumes_without_backup,
 };
 pub use storage::object_storage::check_separate_ceph;

@@ -69,9 +69,6 @@ pub fn check_caller(state: &State, certificate: &Certificate, code: Code) -> Res
 }
 
 /// Returns the marker and the message with which State refuses a certificate, if it does.
-///
-/// Keep the wording: a marked message begins with "host ", and a revocation contains "was revoked". Agents that predate the marker
-/// rely on both.
 fn refusal(state: &State, certificate: &Certificate) -> Option<(Option<HostRefusal>, String)> {
     let host = match &certificate.identity {
         Identity::Host(host) => host,

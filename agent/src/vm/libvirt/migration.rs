@@ -11,7 +11,6 @@ use crate::vm::migration::{Migrator, SendProgress, SendRequest};
 use crate::vm::{GuestDisk, HypervisorError};
 use std::ffi::CStr;
 use std::mem::ManuallyDrop;
-use std::path::Path;
 use uuid::Uuid;
 use virt::connect::Connect;
 use virt::domain::{Domain, MigrateParameters};
@@ -37,23 +36,6 @@ impl Migrator for Libvirt {
     fn qemu_owner(&self) -> Result<(u32, u32), HypervisorError> {
         let owner = self.call(CallTimeout::Query, |link| Ok(link.host()?.qemu_owner));
         owner.map_err(CallFailure::for_host)
-    }
-
-    fn uses_apparmor(&self) -> Result<bool, HypervisorError> {
-        self.call(CallTimeout::Query, |link| uses_apparmor(link.connect())).map_err(CallFailure::for_host)
-    }
-
-    fn peer_uses_apparmor(&self, socket: &Path) -> Result<bool, HypervisorError> {
-        let uri = format!("qemu+unix:///system?socket={}", socket.display());
-        let answer = self.call(CallTimeout::Query, move |_| {
-            // A failure of the peer must not count as a loss of this host's own connection.
-            Ok(Connect::open(Some(&uri)).map_err(CallFailure::from).and_then(|mut connection| {
-                let answer = uses_apparmor(&connection);
-                _ = connection.close();
-                answer
-            }))
-        });
-        answer.flatten().map_err(CallFailure::for_host)
     }
 
     fn use_overlays(&self, uuid: Uuid, disks: &[GuestDisk]) -> Result<(), HypervisorError> {
@@ -155,10 +137,6 @@ impl Migrator for Libvirt {
             if error.code() == ErrorNumber::OperationInvalid { Ok(()) } else { Err(error.into()) }
         })
     }
-}
-
-fn uses_apparmor(connection: &Connect) -> Result<bool, CallFailure> {
-    Ok(connection.get_capabilities()?.contains("<model>apparmor</model>"))
 }
 
 /// Returns the progress of a domain's job, if it has one. `virt`'s wrapper would free libvirt's memory with Rust's allocator.

@@ -26,7 +26,7 @@ pub use schedule::{
 };
 
 /// Failure reason for a backup that cannot be stored in format 1 because its volume has grown.
-pub const VOLUME_GROWN: &str = "VolumeGrown";
+const VOLUME_GROWN: &str = "VolumeGrown";
 
 /// A backup is read completely when one of its chunks was last read this long ago: a week.
 const VERIFY_INTERVAL_MS: i64 = 7 * 24 * 3_600_000;
