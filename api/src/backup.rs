@@ -8,7 +8,7 @@ use crate::storage::BootMode;
 use crate::{Reference, Status, StringMap, Timestamp};
 
 /// Extension of a block storage that is restored from a backup: the `NAME` of a backup in the same workspace, or `NAME/VOLUME` if the
-/// backup has several volumes. From cluster version 4 on, `WORKSPACE:NAME` names a backup in another workspace of the tenant.
+/// backup has several volumes. `WORKSPACE:NAME` names a backup in another workspace of the tenant.
 pub const RESTORED_FROM: &str = "rempart.storage/backup";
 
 /// A storage location for volume backups. It must be reachable from every host.
@@ -57,7 +57,6 @@ pub struct BackupBucketSpec {
     pub secret_access_key: Option<Box<str>>,
     /// Allows the bucket to be in the same Ceph cluster as the volumes. One failure then loses both.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
-    #[schemars(extend("x-since" = 7))]
     pub same_disk: bool,
 }
 
@@ -121,7 +120,6 @@ impl BackupSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "BackupScheduleSpec")]
-#[non_exhaustive]
 pub struct ScheduleSpec {
     /// Interval between backups of a volume or instance in hours, 1 to 8760; defaults to 24. With `at`, it must be a divisor or a
     /// multiple of 24.
@@ -151,32 +149,25 @@ pub struct ScheduleSpec {
     /// Backs up all current and future instances of the workspace, each with all its volumes. Cannot be combined with
     /// `instanceRefs`.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
-    #[schemars(extend("x-since" = 4))]
     pub all_instances: bool,
     /// Local time of day of the backups, as `HH:MM`. If omitted, the first backup starts at once.
     #[schemars(regex(pattern = "^([01][0-9]|2[0-3]):[0-5][0-9]$"))]
-    #[schemars(extend("x-since" = 4))]
     pub at: Option<String>,
     /// IANA time zone for `at` and for the days, weeks and months of retention, such as `Europe/Paris`; defaults to UTC.
     #[schemars(length(min = 1, max = 64))]
-    #[schemars(extend("x-since" = 4))]
     pub time_zone: Option<String>,
     /// Keeps the newest verified backup of each of the last N days that have one, 0 to 1000.
     #[schemars(range(min = 0, max = 1000))]
-    #[schemars(extend("x-since" = 4))]
     pub keep_daily: Option<u32>,
     /// Keeps the newest verified backup of each of the last N weeks (Monday to Sunday) that have one, 0 to 1000.
     #[schemars(range(min = 0, max = 1000))]
-    #[schemars(extend("x-since" = 4))]
     pub keep_weekly: Option<u32>,
     /// Keeps the newest verified backup of each of the last N months that have one, 0 to 1000.
     #[schemars(range(min = 0, max = 1000))]
-    #[schemars(extend("x-since" = 4))]
     pub keep_monthly: Option<u32>,
     /// Backs up each current and future volume of the workspace separately, unless it is attached to an instance that the schedule
     /// backs up. Cannot be combined with `blockStorageRefs`.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
-    #[schemars(extend("x-since" = 7))]
     pub all_volumes: bool,
 }
 
@@ -238,51 +229,6 @@ impl Default for ScheduleSpec {
             all_volumes: false,
         }
     }
-}
-
-impl From<BackupScheduleSpec> for ScheduleSpec {
-    fn from(spec: BackupScheduleSpec) -> ScheduleSpec {
-        ScheduleSpec {
-            every_hours: spec.every_hours,
-            keep: spec.keep,
-            block_storage_refs: spec.block_storage_refs,
-            instance_refs: spec.instance_refs,
-            quiesce: spec.quiesce,
-            target: spec.target,
-            bucket_ref: spec.bucket_ref,
-            ..ScheduleSpec::default()
-        }
-    }
-}
-
-/// The fields of [`ScheduleSpec`] that release 0.2.0 has. Reading a schedule into this type and writing it back drops the others.
-#[serde_with::skip_serializing_none]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct BackupScheduleSpec {
-    /// Interval between backups of a volume in hours, 1 to 8760.
-    #[schemars(range(min = 1, max = 8760))]
-    pub every_hours: u32,
-    /// Number of verified backups to keep per volume, 1 to 1000. Older ones are deleted.
-    #[schemars(range(min = 1, max = 1000))]
-    pub keep: u32,
-    /// Volumes to back up, up to 64. If neither volumes nor instances are listed, all current and future volumes of the workspace are
-    /// backed up.
-    #[schemars(length(max = 64), extend("x-reference" = ["block-storage"]))]
-    #[serde(skip_serializing_if = "Vec::is_empty", default)]
-    pub block_storage_refs: Vec<Reference>,
-    /// Instances to back up, up to 64. All volumes of an instance are captured at the same point in time.
-    #[schemars(length(max = 64), extend("x-reference" = ["instance"]))]
-    #[serde(skip_serializing_if = "Vec::is_empty", default)]
-    pub instance_refs: Vec<Reference>,
-    /// Flushes and freezes the file systems of running guests. Requires qemu-guest-agent.
-    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
-    pub quiesce: bool,
-    /// Name of the operator's backup target. Defaults to the first by name, preferably one without `sameDisk`.
-    pub target: Option<String>,
-    /// Your own bucket, to use instead of the operator's backup target.
-    #[schemars(extend("x-reference" = ["backup-bucket"]))]
-    pub bucket_ref: Option<Reference>,
 }
 
 /// Status of a backup schedule.

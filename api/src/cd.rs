@@ -1,4 +1,4 @@
-//! ISO images, and the CD drives of an instance. Both need cluster version 6.
+//! ISO images, and the CD drives of an instance.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

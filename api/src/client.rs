@@ -1,12 +1,11 @@
 //! A typed client for the REST API.
 //!
 //! The client never follows a redirect (the token is only for the configured server) and uses no proxy. It retries a call only if
-//! [`Client::patient`] has enabled retries, and the call is idempotent or has met the rate limit.
+//! [`Client::with_retries`] has enabled retries, and the call is idempotent or has met the rate limit.
 //!
 //! Deliberately absent: finding tokens and server addresses. The caller supplies both.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -18,13 +17,10 @@ use crate::standing::{self, Standing};
 use crate::trace::{Connection, Trace};
 use crate::{Problem, ProblemType, Provider, ResourceView, Urn};
 
-mod additions;
-mod aliases;
 mod audit;
 mod auth;
 mod billing;
 mod cluster;
-mod codes;
 mod download;
 mod error;
 mod identity;
@@ -35,7 +31,6 @@ mod servers;
 mod service_account;
 mod tls;
 mod unlock;
-mod update;
 mod upload;
 mod wait;
 mod watch;
@@ -46,7 +41,7 @@ pub use error::{ClientError, SetupError};
 pub use list::{Deleted, Page};
 pub use servers::check_encrypted;
 pub use service_account::{SignerError, TokenSigner};
-pub use wait::{Goal, Obstacle, Progress, WaitError, WaitFailure};
+pub use wait::{Goal, Obstacle, Progress, WaitError};
 pub use watch::{Event, Watch};
 
 /// Timeout of a call, except for uploads.
@@ -69,10 +64,6 @@ pub struct Client {
     token: Arc<dyn Fn() -> String + Send + Sync>,
     patience: Duration,
     for_assistant: bool,
-    error_codes: bool,
-    refuses_dropped_fields: bool,
-    /// The cluster version in the latest response that had one; 0 if none did.
-    cluster_version: Arc<AtomicU32>,
 }
 
 impl std::fmt::Debug for Client {
@@ -106,14 +97,14 @@ impl Client {
     /// # Errors
     /// See [`SetupError`].
     pub fn new(base_url: &str, token: &str) -> Result<Client, SetupError> {
-        Client::with_authority(base_url, token, None)
+        Client::with_ca(base_url, token, None)
     }
 
     /// Creates a client for the installation at `base_url`. If `ca_pem` is given, HTTPS is verified against its CAs only.
     ///
     /// # Errors
     /// See [`SetupError`].
-    pub fn with_authority(base_url: &str, token: &str, ca_pem: Option<&[u8]>) -> Result<Client, SetupError> {
+    pub fn with_ca(base_url: &str, token: &str, ca_pem: Option<&[u8]>) -> Result<Client, SetupError> {
         check_encrypted(base_url)?;
         let mut builder = reqwest::Client::builder()
             .timeout(CALL_TIMEOUT)
@@ -138,16 +129,13 @@ impl Client {
             token: Arc::new(move || token.clone()),
             patience: Duration::ZERO,
             for_assistant: false,
-            error_codes: false,
-            refuses_dropped_fields: false,
-            cluster_version: Arc::default(),
         })
     }
 
     /// Enables retries of idempotent calls: reads, deletions, creations, and PUTs without a version. A 503 is retried for
     /// `patience`, an unresponsive server for at most two seconds. Any call waits for the rate limit, for up to two minutes.
     #[must_use]
-    pub fn patient(self, timeout: Duration) -> Client {
+    pub fn with_retries(self, timeout: Duration) -> Client {
         Client { patience: timeout, ..self }
     }
 
@@ -196,7 +184,6 @@ impl Client {
         body: &Value,
         version: Option<u64>,
     ) -> Result<(bool, ResourceView), ClientError> {
-        self.check_fields(urn, body).await?;
         let url = self.write_url(urn);
         let (status, body) = self.send(reqwest::Method::PUT, &url, Some(body), version).await?;
         Ok((status == 201, decode(status, &url, body)?))
@@ -204,10 +191,7 @@ impl Client {
 
     /// Creates a resource. An existing resource is left unchanged, and the call fails with [`ProblemType::PreconditionFailed`],
     /// whose detail describes the conflict.
-    ///
-    /// A cluster in which some controllers are too old to support this refuses the call, also without changing anything.
     pub async fn create(&self, urn: &Urn, body: &Value) -> Result<ResourceView, ClientError> {
-        self.check_fields(urn, body).await?;
         let url = self.write_url(urn);
         let request = self.http.request(reqwest::Method::PUT, &url).header("if-none-match", "*").json(body);
         let (status, body) = self.send_with_retries(request, &url, Idempotency::Created).await?;
@@ -277,9 +261,7 @@ impl Client {
     }
 
     /// Requests an action on an instance in any state; the action runs as soon as possible. Idempotent, except for a restart.
-    ///
-    /// A cluster in which some controllers are too old to support this refuses the call and changes nothing.
-    pub async fn want(&self, instance: &Urn, action: &InstanceAction) -> Result<(), ClientError> {
+    pub async fn request_action(&self, instance: &Urn, action: &InstanceAction) -> Result<(), ClientError> {
         let url = self.action_url(instance, action);
         let body = match action {
             InstanceAction::Resize(resize) => serde_json::to_value(resize).ok(),
@@ -445,7 +427,6 @@ impl Client {
         url: &str,
     ) -> Result<reqwest::Response, ClientError> {
         let transport = |error: reqwest::Error| ClientError::Transport { url: url.to_owned(), error };
-        self.note_cluster_version(response.headers());
         let status = response.status();
         if status.is_success() || status == reqwest::StatusCode::SWITCHING_PROTOCOLS {
             return Ok(response);
@@ -458,9 +439,7 @@ impl Client {
                 if let Some(id) = id.filter(|_| status.is_server_error()) {
                     problem.detail.push_str(&format!(" (x-request-id {id})"));
                 }
-                ClientError::Problem(Box::new(
-                    self.coded(problem, &serde_json::from_slice(&bytes).unwrap_or_default()),
-                ))
+                ClientError::Problem(Box::new(problem))
             }
             Err(_) => unexpected(status.as_u16(), url, &String::from_utf8_lossy(&bytes)),
         })
@@ -484,7 +463,7 @@ fn decode<T: serde::de::DeserializeOwned>(
     body: Option<Value>,
 ) -> Result<T, ClientError> {
     let body = body.unwrap_or_default();
-    crate::response::parse(&body).map_err(|_| unexpected(status, url, &body.to_string()))
+    T::deserialize(&body).map_err(|_| unexpected(status, url, &body.to_string()))
 }
 
 #[cfg(test)]

@@ -49,6 +49,10 @@ pub enum ReplicaRole {
     Joining,
     /// Being removed from the cluster.
     Leaving,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// Status of a controller, as seen by the leader.
@@ -152,6 +156,7 @@ pub enum ConnectionPurpose {
     /// The controller's Postgres.
     Database,
     /// A destination that matches no name in the controller's settings.
+    #[serde(other)]
     Unknown,
 }
 
@@ -187,6 +192,10 @@ pub enum CertificateUse {
     Machines,
     /// Clients of the REST API. Supplied by the operator.
     Api,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 fn first_version() -> u32 {

@@ -22,7 +22,6 @@ pub struct InstanceSkuSpec {
     pub ram: u32,
     /// GPUs that each instance has to itself.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    #[schemars(extend("x-since" = 5))]
     pub gpu: Option<SkuGpus>,
 }
 

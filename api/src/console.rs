@@ -31,10 +31,6 @@ pub const SUBPROTOCOL_BINARY: &str = "binary";
 /// Prefix of the token in `Sec-WebSocket-Protocol`, where it is listed next to the subprotocol.
 pub const TOKEN_PREFIX: &str = "token.";
 
-/// Last path segment of a further console, which only the instance of a model endpoint has: a connection to its gateway. It carries
-/// plain HTTP/1.1 and bypasses the security group, but requests still need an API key.
-pub const HTTP: &str = "http";
-
 /// Maximum size of the serial log in one response, in bytes.
 pub const MAX_LOG_BYTES: u32 = 1 << 20;
 
@@ -48,6 +44,9 @@ pub enum ConsoleKind {
     Vnc,
     /// A connection to port 22 of the guest's primary network interface. It bypasses security groups.
     Ssh,
+    /// A connection to the gateway of a model endpoint, which only its instance has. It carries plain HTTP/1.1 and bypasses the
+    /// security group, but requests still need an API key.
+    Http,
 }
 
 impl ConsoleKind {
@@ -57,6 +56,7 @@ impl ConsoleKind {
             ConsoleKind::Serial => "serial",
             ConsoleKind::Vnc => "vnc",
             ConsoleKind::Ssh => "ssh",
+            ConsoleKind::Http => "http",
         }
     }
 }
@@ -71,10 +71,10 @@ impl FromStr for ConsoleKind {
     type Err = String;
 
     fn from_str(text: &str) -> Result<ConsoleKind, String> {
-        [ConsoleKind::Serial, ConsoleKind::Vnc, ConsoleKind::Ssh]
+        [ConsoleKind::Serial, ConsoleKind::Vnc, ConsoleKind::Ssh, ConsoleKind::Http]
             .into_iter()
             .find(|kind| kind.name() == text)
-            .ok_or_else(|| format!("unknown console {text:?}; expected serial, vnc or ssh"))
+            .ok_or_else(|| format!("unknown console {text:?}; expected serial, vnc, ssh or http"))
     }
 }
 
@@ -135,12 +135,7 @@ impl CloseCode {
     }
 
     /// Returns whether an immediate reconnect is likely to succeed.
-    pub const fn helps_to_ask_again(code: u16) -> bool {
-        matches!(code, 1012 | 4002 | 4003)
-    }
-
-    /// Preferred name of [`CloseCode::helps_to_ask_again`].
     pub const fn is_retryable(code: u16) -> bool {
-        CloseCode::helps_to_ask_again(code)
+        matches!(code, 1012 | 4002 | 4003)
     }
 }

@@ -47,9 +47,6 @@ pub struct RightsQuery {
     pub requests: Vec<PlannedRequest>,
 }
 
-/// Preferred name of [`RightsQuery`].
-pub type PermissionQuery = RightsQuery;
-
 /// A request for a resource, without its body.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PlannedRequest {
@@ -65,9 +62,6 @@ pub struct DryRunAnswer {
     /// One result per write or request, in the same order.
     pub answers: Vec<Verdict>,
 }
-
-/// Preferred name of [`DryRunAnswer`].
-pub type DryRunResponse = DryRunAnswer;
 
 /// The results of a dry run of writes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -62,6 +62,10 @@ pub enum PeerScope {
     Listed,
     /// No address: the rule allows nothing.
     Nobody,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// An inclusive range of ports.

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::message::MessageId;
 use crate::{StringMap, Timestamp};
 
 /// Extension of instances: a [`FailoverPriority`]. Defaults to `normal` if all volumes are in Ceph, and to `off` otherwise.
@@ -49,6 +50,10 @@ pub enum FenceState {
     Fenced,
     /// The host is back. It takes instances again once it has stopped its stale guests and left the blocklist.
     Lifting,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// The failover of a host that is unreachable or fenced.
@@ -112,6 +117,10 @@ pub enum FenceHold {
     UnseenSinceRestore,
     /// The host failed again while lifting its fence, so a new blocklist entry would be no proof.
     LiftInterrupted,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// An instance or unattached volume on a failed host.
@@ -125,6 +134,9 @@ pub struct FailoverItem {
     /// The reason why no host can take it now. During a large outage, it is given only for fenced hosts.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub blocked: Option<String>,
+    /// The id of `blocked`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub blocked_id: Option<MessageId>,
     /// The resource's local volumes, which a recovery restores from backups.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub local_volumes: Vec<LocalVolume>,

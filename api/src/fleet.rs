@@ -16,7 +16,7 @@ mod pool;
 pub use last_desired::{LastDesired, LastDisk, LastInstance, LastObject, LastVolume};
 pub use orphans::{
     BlobOrphan, BlobOrphanClass, BlobOrphans, Leftover, LeftoverPart, NotAsked, Orphan, OrphanClass, Orphans,
-    Repair, UnreportedController,
+    Repair,
 };
 pub use placement::{Placement, PlacementQuery, Placements};
 pub use pool::{CephHealth, CephState, HostPool, PoolStatus, VolumePool};
@@ -37,25 +37,20 @@ pub struct HostSpec {
     pub overcommit: Option<Overcommit>,
     /// The newest CPU model offered to guests, by its QEMU name (`Cascadelake-Server-noTSX`, `EPYC-Rome`). Defaults to the newest
     /// that the CPU supports. New instances get the newest model that all hosts in their zone offer.
-    #[schemars(extend("x-since" = 3))]
     pub cpu_model: Option<String>,
     /// HTTPS URL of the host's BMC, through which the controllers power it off with Redfish. If the BMC manages several servers,
     /// add the path of this one, such as `/redfish/v1/Systems/1`.
     #[schemars(length(max = 255))]
-    #[schemars(extend("x-since" = 4))]
     pub bmc_url: Option<String>,
     /// User name at the BMC.
     #[schemars(length(max = 255))]
-    #[schemars(extend("x-since" = 4))]
     pub bmc_username: Option<String>,
     /// Password at the BMC. Never returned; a PUT that omits it keeps it, unless `bmcUrl` changes.
     #[schemars(with = "Option<String>")]
-    #[schemars(extend("x-since" = 4))]
     #[secret(WriteOnly)]
     pub bmc_password: Option<Box<str>>,
     /// SHA-256 fingerprint of the BMC's TLS certificate, in hexadecimal. No other certificate is trusted; without it,
     /// `status.bmc.trouble` shows the fingerprint that the BMC presents.
-    #[schemars(extend("x-since" = 4))]
     pub bmc_certificate_sha256: Option<String>,
 }
 
@@ -111,6 +106,10 @@ pub enum HostState {
     Unreachable,
     /// The host's identity was revoked.
     Revoked,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// Amounts of CPU, memory and storage.

@@ -118,6 +118,10 @@ pub enum CheckState {
     Passed,
     /// The host has `failures` or `problems`.
     Failed,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// A test that has failed on a host.

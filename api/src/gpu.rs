@@ -86,6 +86,10 @@ pub enum GpuState {
     Quarantined,
     /// The host is not set up to pass it through.
     Unavailable,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 impl GpuState {
@@ -101,6 +105,7 @@ impl GpuState {
             Self::InUse => "in-use",
             Self::Quarantined => "quarantined",
             Self::Unavailable => "unavailable",
+            Self::Unknown => "unknown",
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The extensions that choose the virtual hardware of an instance. They need cluster version 6.
+//! The extensions that choose the virtual hardware of an instance.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

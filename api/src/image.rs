@@ -73,6 +73,10 @@ pub enum DownloadState {
     Running,
     Succeeded,
     Failed,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// The download of an image. While a refresh runs, and after it has failed, the image stays active with its earlier content.

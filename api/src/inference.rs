@@ -47,7 +47,7 @@ pub struct ModelSpec {
     pub license: Option<String>,
     /// Access token for a gated or private repository. It is stored encrypted until the download has succeeded, and never returned.
     /// An update that omits it keeps the current one.
-    #[schemars(with = "Option<String>", extend("x-since" = 6))]
+    #[schemars(with = "Option<String>")]
     #[secret(WriteOnly)]
     pub hub_token: Option<HubToken>,
 }
@@ -74,6 +74,7 @@ pub struct ModelStatus {
     /// The licence in the spec, or else the one that the model had when it was stored.
     pub license: Option<String>,
     /// The verified file, once the controllers hold it.
+    #[serde(default, deserialize_with = "serde_with::As::<serde_with::DefaultOnError>::deserialize")]
     pub file: Option<ModelFile>,
 }
 

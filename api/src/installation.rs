@@ -57,6 +57,10 @@ pub enum Urgency {
     Soon,
     /// Informational.
     Note,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// A condition that needs an operator's attention.

@@ -10,7 +10,6 @@ extern crate rempart_macros;
 
 pub mod abridge;
 pub mod action;
-pub mod additions;
 pub mod assistant;
 pub mod audit;
 pub mod authorization;
@@ -62,7 +61,6 @@ mod reference;
 pub mod region;
 pub mod release;
 pub mod rescue;
-pub mod response;
 pub mod safeguards;
 pub mod session;
 pub mod settings;
@@ -88,7 +86,7 @@ pub use kind::{
 pub use metadata::{ListMetadata, Metadata, ResourceList, ResourceView};
 pub use name::{NameError, check_name, check_short_name, check_zone};
 pub use problem::{ErrorCode, Problem, ProblemSource, ProblemType};
-pub use reference::{Beside, Reference, ReferenceError, ReferenceQualifiers};
+pub use reference::{Beside, Reference, ReferenceError};
 pub use status::{Condition, MAX_CONDITIONS, Phase, Status};
 pub use timestamp::Timestamp;
 pub use urn::Urn;

@@ -67,7 +67,7 @@ pub struct HttpSettings {
     pub idle_timeout: Option<u32>,
     /// Up to 50 routes. A request takes the one with the most specific host, and then with the longest path. If none matches, it goes
     /// to the frontend's own target.
-    #[schemars(length(max = 50), extend("x-since" = 6))]
+    #[schemars(length(max = 50))]
     pub routes: Option<Vec<HttpRoute>>,
 }
 
@@ -241,20 +241,17 @@ pub struct FrontendTarget {
     /// The health check. Without one, every member whose instance is started gets connections.
     pub health_check: Option<HealthCheck>,
     /// Chooses the member with the fewest connections in use, whatever `algorithm` says. Needs HTTP or the PROXY protocol.
-    #[schemars(extend("x-since" = 6))]
     pub least_connections: Option<bool>,
     /// Speaks HTTP/2 to the members of an HTTP or HTTPS frontend, as gRPC requires. The default is HTTP/1.1.
-    #[schemars(extend("x-since" = 6))]
     pub http2: Option<bool>,
     /// Connects to the members of an HTTP or HTTPS frontend by TLS.
-    #[schemars(extend("x-since" = 6))]
     pub tls: Option<bool>,
     /// The name that is sent to the members by SNI.
-    #[schemars(length(min = 1, max = 253), extend("x-since" = 6))]
+    #[schemars(length(min = 1, max = 253))]
     pub tls_server_name: Option<String>,
     /// The root certificates, in PEM format, with which the members' certificates are verified for `tlsServerName`. Without them, any
     /// certificate is accepted.
-    #[schemars(length(min = 1, max = 8192), extend("x-since" = 6))]
+    #[schemars(length(min = 1, max = 8192))]
     pub tls_ca_certificate: Option<String>,
 }
 
@@ -301,10 +298,9 @@ pub struct HealthCheck {
     #[schemars(length(min = 1, max = 256))]
     pub path: Option<String>,
     /// The request's `Host` header; defaults to the member's address.
-    #[schemars(length(min = 1, max = 253), extend("x-since" = 6))]
+    #[schemars(length(min = 1, max = 253))]
     pub host: Option<String>,
     /// Makes the check by TLS. A check of the target's own port also follows the target's `tls` and `http2`.
-    #[schemars(extend("x-since" = 6))]
     pub tls: Option<bool>,
 }
 
@@ -410,6 +406,7 @@ pub enum MemberState {
     Unusable,
     /// The member's host does not report. The clients' hosts still act on their own health checks.
     #[default]
+    #[serde(other)]
     Unknown,
 }
 

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::{StringMap, Timestamp, response};
+use crate::{StringMap, Timestamp};
 
 /// The `metadata` of a resource in a SECA response. The kind's [`crate::MetadataVariant`] determines which optional fields are
 /// present.
@@ -51,13 +51,13 @@ pub struct ResourceView<Spec = serde_json::Value, Status = serde_json::Value> {
 }
 
 impl ResourceView {
-    /// Parses the spec as the type of its kind ([`crate::compute::InstanceSpec`], ...), without the values that only a later
-    /// release knows ([`response::parse`]).
+    /// Parses the spec as the type of its kind ([`crate::compute::InstanceSpec`], ...). To update the resource, write its JSON
+    /// back, because the type lacks the fields of later releases.
     ///
     /// # Errors
     /// If the resource is of another kind.
     pub fn spec_as<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
-        response::parse(&self.spec)
+        T::deserialize(&self.spec)
     }
 
     /// Returns the body of a PUT that keeps the labels, annotations, extensions and spec.
@@ -76,7 +76,7 @@ impl ResourceView {
     /// # Errors
     /// If the resource is of another kind, or has no status.
     pub fn status_as<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
-        response::parse(self.status.as_ref().unwrap_or(&serde_json::Value::Null))
+        T::deserialize(self.status.as_ref().unwrap_or(&serde_json::Value::Null))
     }
 }
 

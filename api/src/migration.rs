@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::message::MessageId;
 use crate::{Status, Timestamp};
 
 /// The value of [`MigrationSpec::pool`] that selects the target host's own disk.
@@ -67,6 +68,10 @@ pub enum MigrationPhase {
     CleaningUp,
     /// Nothing is left to do.
     Finished,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 impl MigrationPhase {
@@ -80,6 +85,7 @@ impl MigrationPhase {
             Self::Confirming => "confirming",
             Self::CleaningUp => "cleaning-up",
             Self::Finished => "finished",
+            Self::Unknown => "unknown",
         }
     }
 }
@@ -96,6 +102,10 @@ pub enum MigrationOutcome {
     Cancelled,
     /// The resource stays on the source host, because it was started, stopped or deleted meanwhile.
     Superseded,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 impl MigrationOutcome {
@@ -106,6 +116,7 @@ impl MigrationOutcome {
             Self::Failed => "failed",
             Self::Cancelled => "cancelled",
             Self::Superseded => "superseded",
+            Self::Unknown => "unknown",
         }
     }
 }
@@ -123,6 +134,10 @@ pub enum MigrationCause {
     Attachment,
     /// The instance's new size does not fit on the source host.
     Resize,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// Status of a migration. The state is `creating` until it has finished, then `error` if it has a `failure`, and else `active`.
@@ -224,6 +239,9 @@ pub struct DrainItem {
     pub state: DrainItemState,
     /// The details, such as the reason why it cannot move.
     pub message: String,
+    /// The id of `message`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub message_id: Option<MessageId>,
 }
 
 /// A drain's progress with one resource.
@@ -238,6 +256,10 @@ pub enum DrainItemState {
     Blocked,
     /// Its guest was shut down for the drain.
     Stopped,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// A setback since the last request to drain a host. The host's `status.drainEvents` lists them, oldest first.
@@ -264,6 +286,10 @@ pub enum DrainEventKind {
     MigrationFailed,
     /// The guest ran before a migration, and is still off. The drain has failed, even if the host is empty.
     GuestLeftOff,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// A request whose effects are to be previewed.
@@ -284,16 +310,21 @@ pub enum MoveRequest {
 
 /// The predicted effects of a [`MoveRequest`]. No host is contacted, so a predicted migration can still fail.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct MovePreview {
     /// One item for each instance and unattached volume.
     pub moves: Vec<PlannedMove>,
     /// Risks that the operator can remove first.
     pub warnings: Vec<String>,
+    /// The ids of the `warnings`, by position.
+    #[serde(default)]
+    pub warning_ids: Vec<Option<MessageId>>,
 }
 
 /// The predicted treatment of an instance or unattached volume.
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct PlannedMove {
     /// Full name of the resource.
     pub resource: String,
@@ -305,6 +336,8 @@ pub struct PlannedMove {
     pub target: Option<String>,
     /// The reason why the migration would be delayed, cold or impossible.
     pub reason: Option<String>,
+    /// The id of `reason`.
+    pub reason_id: Option<MessageId>,
 }
 
 /// The treatment of a resource in a [`MovePreview`].
@@ -321,4 +354,8 @@ pub enum MoveAction {
     Wait,
     /// No action: the resource stays on its host.
     Stay,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }

@@ -134,6 +134,10 @@ pub enum DeliveryState {
     Delivered,
     /// The delivery has failed permanently, and is not retried.
     Failed,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// Request body of `confirm-address`.

@@ -71,6 +71,7 @@ pub struct ObjectGatewayStatus {
     #[serde(flatten)]
     pub status: Status,
     /// The result of the leader's last check.
+    #[serde(deserialize_with = "serde_with::As::<serde_with::DefaultOnError>::deserialize")]
     pub health: GatewayHealth,
     /// The problems that the check found.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]

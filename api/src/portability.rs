@@ -1,6 +1,6 @@
 //! The identity of an instance as its guest sees it, and the extensions that give a new resource that identity.
 //!
-//! The extensions are accepted when a resource is created, from cluster version 4 on. The value holds for the life of the resource,
+//! The extensions are accepted when a resource is created. The value holds for the life of the resource,
 //! even if a later PUT omits the extension.
 
 use schemars::JsonSchema;

@@ -1,4 +1,4 @@
-//! Deletion protection, which the server enforces from cluster version 4 on.
+//! Deletion protection, which the server enforces.
 //!
 //! A protected resource cannot be deleted, and a protected instance or boot volume cannot be rebuilt. Deleting an instance with its
 //! parts keeps the protected ones. Only the operator's deletion of the whole tenant overrides it.

@@ -32,9 +32,6 @@ pub struct Beside {
     pub workspace: Option<String>,
 }
 
-/// Preferred name of [`Beside`].
-pub type ReferenceQualifiers = Beside;
-
 impl Beside {
     /// Returns the name and value of each member that is set.
     pub fn members(&self) -> impl Iterator<Item = (&'static str, &str)> {

@@ -1,4 +1,4 @@
-//! The rescue mode of an instance, in which it boots an ISO image instead of its boot volume. It needs cluster version 6.
+//! The rescue mode of an instance, in which it boots an ISO image instead of its boot volume.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -92,6 +92,10 @@ pub enum SessionClient {
     Browser,
     /// The CLI, and the programs that use its context.
     Cli,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// The subject, client and expiry time of a session.

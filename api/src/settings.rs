@@ -8,19 +8,16 @@
 //!
 //! Every safeguard counts as a setting too, even in one of SECA's kinds.
 //!
-//! The rule lists no settings, so it covers later ones. The server applies it; clients use it for previews and for older servers.
+//! The rule lists no settings, so it covers later ones. The server applies it; clients use it for previews.
 
 use serde_json::{Map, Value};
 
 use crate::{Kind, backup, fields, portability, safeguards, snapshot};
 
-/// Member of a PUT's body: `true` keeps the omitted settings. Older servers ignore it, so check [`CLUSTER_VERSION_HEADER`] first.
+/// Member of a PUT's body: `true` keeps the omitted settings.
 pub const KEEP_OMITTED: &str = "keepOmitted";
 
-/// The first cluster version that accepts [`KEEP_OMITTED`].
-pub const SINCE: u32 = 5;
-
-/// Response header of requests for resources, with the cluster version. Releases up to 0.3.0 omit it.
+/// Response header of requests for resources, with the cluster version.
 pub const CLUSTER_VERSION_HEADER: &str = "rempart-cluster-version";
 
 /// The members of a body that hold settings.
@@ -90,6 +87,15 @@ pub(crate) fn add(body: &mut Value, section: &str, key: &str, value: &Value) {
     }
 }
 
+/// Returns the body of a PUT that keeps the settings which `update` omits, and clears those that are null.
+pub fn keeping_omitted(update: &Value) -> Value {
+    let mut body = update.clone();
+    if let Some(members) = body.as_object_mut() {
+        members.insert(KEEP_OMITTED.to_owned(), true.into());
+    }
+    body
+}
+
 /// Returns the body of the plain PUT that has the effect of `update` on the resource `existing`, which is null if there is none.
 pub fn merge(kind: Kind, existing: &Value, update: &Value) -> Value {
     let mut body = update.clone();
@@ -120,7 +126,7 @@ pub(crate) fn is_superseded(kind: Kind, key: &str, spec: &Value) -> bool {
 }
 
 /// Returns whether a field selects something. `false` and an empty list only clear that field.
-pub(crate) fn is_chosen(value: &Value) -> bool {
+fn is_chosen(value: &Value) -> bool {
     !(value.is_null() || *value == false || value.as_array().is_some_and(Vec::is_empty))
 }
 

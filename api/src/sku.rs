@@ -8,7 +8,7 @@ use crate::{Kind, ResourceView};
 /// Extension of a SKU of any kind: `true` makes it the default of its catalogue, and unmarks the previous default.
 pub const DEFAULT: &str = "rempart.catalogue/default";
 
-/// Status of a SKU. Absent before cluster version 4.
+/// Status of a SKU.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct SkuStatus {

@@ -42,9 +42,6 @@ pub struct Standing {
     pub conditions: Vec<Condition>,
 }
 
-/// Preferred name of [`Standing`].
-pub type Explanation = Standing;
-
 /// A lifecycle step. `docs/operating/deadlines.md` lists all steps.
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -74,6 +71,3 @@ pub struct StandingStep {
     /// The id of `next`, for its translation.
     pub next_id: Option<MessageId>,
 }
-
-/// Preferred name of [`StandingStep`].
-pub type LifecycleStep = StandingStep;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use thin_vec::ThinVec;
 
 use crate::Timestamp;
+use crate::message::MessageId;
 
 /// SECA's resource states.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
@@ -25,6 +26,10 @@ pub enum Phase {
     Deleting,
     /// Failed; the newest condition has the reason.
     Error,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 impl Phase {
@@ -37,6 +42,7 @@ impl Phase {
             Phase::Updating => "updating",
             Phase::Deleting => "deleting",
             Phase::Error => "error",
+            Phase::Unknown => "unknown",
         }
     }
 }
@@ -69,6 +75,8 @@ impl std::fmt::Debug for Condition {
 struct ConditionDetail {
     reason: Option<Box<str>>,
     message: Option<Box<str>>,
+    /// Only a view has one; stored texts have no id.
+    message_id: Option<Box<MessageId>>,
 }
 
 impl Condition {
@@ -87,8 +95,18 @@ impl Condition {
     /// Adds a reason and a message.
     #[must_use]
     pub fn because(self, reason: &str, message: impl Into<Box<str>>) -> Condition {
-        let why = ConditionDetail { reason: Some(reason.into()), message: Some(message.into()) };
+        let why =
+            ConditionDetail { reason: Some(reason.into()), message: Some(message.into()), message_id: None };
         Condition { why: Some(Box::new(why)), ..self }
+    }
+
+    /// Adds the id of the message.
+    #[must_use]
+    pub fn with_message_id(mut self, id: Option<MessageId>) -> Condition {
+        if let Some(why) = &mut self.why {
+            why.message_id = id.map(Box::new);
+        }
+        self
     }
 
     /// Stable, machine-readable reason: `^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$`.
@@ -116,6 +134,8 @@ struct Written<'a> {
     reason: Option<Cow<'a, str>>,
     /// Human-readable description of the progress or obstacle, and of the next step.
     message: Option<Cow<'a, str>>,
+    /// The id of `message`, in the status of a route or rule.
+    message_id: Option<Box<MessageId>>,
 }
 
 impl Serialize for Condition {
@@ -125,6 +145,7 @@ impl Serialize for Condition {
             last_transition_at: self.last_transition_at(),
             reason: self.reason().map(Cow::Borrowed),
             message: self.message().map(Cow::Borrowed),
+            message_id: self.why.as_ref().and_then(|why| why.message_id.clone()),
         }
         .serialize(serializer)
     }
@@ -132,8 +153,10 @@ impl Serialize for Condition {
 
 impl<'de> Deserialize<'de> for Condition {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Condition, D::Error> {
-        let Written { state, last_transition_at, reason, message } = Written::deserialize(deserializer)?;
-        let why = ConditionDetail { reason: reason.map(Into::into), message: message.map(Into::into) };
+        let Written { state, last_transition_at, reason, message, message_id } =
+            Written::deserialize(deserializer)?;
+        let why =
+            ConditionDetail { reason: reason.map(Into::into), message: message.map(Into::into), message_id };
         let has_detail = why.reason.is_some() || why.message.is_some();
         Ok(Condition { why: has_detail.then(|| Box::new(why)), ..Condition::new(state, last_transition_at) })
     }

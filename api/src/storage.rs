@@ -163,7 +163,6 @@ pub struct ImageSpec {
     /// The tool that configures the guest at first boot; defaults to none.
     pub initializer: Option<Initializer>,
     /// The file to download, instead of a source volume. An update that omits it keeps it. Not part of SECA.
-    #[schemars(extend("x-since" = 5))]
     #[secret(CapabilityUrl)]
     pub source: Option<ImageSource>,
 }

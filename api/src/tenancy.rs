@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::{MapSkipError, Same};
 
 use crate::Status;
-pub use quota_items::{Countable, Quota, QuotaItem, parse_limit};
+pub use quota_items::{Countable, Quota, parse_limit};
 
 /// A tenant.
 #[field_rules]
@@ -65,8 +66,19 @@ pub struct UsageStatus {
     #[serde(flatten)]
     pub status: Status,
     /// Usage and limit per item.
+    #[serde(deserialize_with = "serde_with::As::<MapSkipError<Same, Same>>::deserialize")]
     pub usage: BTreeMap<Countable, Usage>,
     /// Like `usage`, for the [extended](Countable::is_extended) items.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
+    #[serde(deserialize_with = "serde_with::As::<MapSkipError<Same, Same>>::deserialize")]
     pub extended_usage: BTreeMap<Countable, Usage>,
+}
+
+#[test]
+fn usage_of_a_later_release_is_read_without_its_new_items() {
+    let usage = serde_json::json!({ "tapes": { "used": 1 }, "vCPU": { "used": 2 } });
+    let status = serde_json::json!({ "state": "frozen", "conditions": [], "usage": usage, "later": true });
+    let status = UsageStatus::deserialize(status).expect("a status");
+    assert_eq!(status.status.state, crate::Phase::Unknown);
+    assert_eq!(Vec::from_iter(status.usage.into_keys()), [Countable::Vcpu]);
 }

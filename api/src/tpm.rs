@@ -1,4 +1,4 @@
-//! The TPM of a Windows instance, which belongs to its boot volume. It needs cluster version 6.
+//! The TPM of a Windows instance, which belongs to its boot volume.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Uploads that stream into a volume on its host (`docs/reference/volume-uploads.md`). They need cluster version 6.
+//! Uploads that stream into a volume on its host (`docs/reference/volume-uploads.md`).
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -49,6 +49,10 @@ pub enum UploadState {
     Mismatch,
     /// The volume matched the checksum, and can be used.
     Complete,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// The upload from which a volume gets, or got, its data.

@@ -6,11 +6,11 @@
 //! ```
 //!
 //! Both return a [`Plan`], and accept the query parameters of [`Mode`]. The caller needs the permission for every change. Once the
-//! response is 202, the server completes the work without the client. Both need cluster version 4.
+//! response is 202, the server completes the work without the client.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::billing::CostChange;
 use crate::cd::{AttachCd, EjectCd};
@@ -50,7 +50,7 @@ pub const MAX_WRITES: usize = 1000;
 pub const DEFAULT_NETWORK: &str = "default";
 
 /// Annotation that names the owner of a part, and so carries ownership through export and import. An empty value disowns the part.
-/// From cluster version 5 on, `networks/NAME` names a network. Load balancers and NAT gateways are named with their collection, too.
+/// `networks/NAME` names a network. Load balancers and NAT gateways are named with their collection, too.
 pub const OWNER_ANNOTATION: &str = "rempart.part-of";
 
 /// Like [`OWNER_ANNOTATION`], which takes precedence, for network resources. Released CLIs delete every resource that has this key
@@ -184,9 +184,6 @@ workflows! {
 }
 
 impl Workflow {
-    /// The workflows of release 0.4.0, with their kinds. Prefer [`Workflow::table`], because the length of this array cannot change.
-    pub const ROUTES: [(&str, &[Kind]); 15] = crate::release::first_rows(ROUTES);
-
     /// Returns the rows of all workflows.
     pub const fn table() -> &'static [WorkflowInfo] {
         TABLE
@@ -331,25 +328,6 @@ impl Plan {
     pub fn resources(&self, action: ChangeAction) -> impl Iterator<Item = &Urn> {
         self.changes.iter().filter(move |change| change.action == action).map(|change| &change.urn)
     }
-
-    /// Returns the plan for a client of this cluster version, which could not parse the URN of a later kind. A warning lists the
-    /// changes to such resources instead.
-    #[must_use]
-    pub fn for_client(mut self, version: u32) -> Plan {
-        let later = self.changes.extract_if(.., |change| change.urn.kind().since() > version);
-        let later: Vec<Value> = later.map(|change| json!(change)).collect();
-        self.warnings.extend(unlisted_changes(&later));
-        self
-    }
-}
-
-/// Returns a warning that lists these changes, unless there are none.
-pub(crate) fn unlisted_changes(changes: &[Value]) -> Option<String> {
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let all: Vec<String> =
-        changes.iter().map(|own| format!("{} {}", text(&own["action"]), text(&own["ref"]))).collect();
-    (!all.is_empty())
-        .then(|| format!("this client is too old to list these further changes: {}", all.join(", ")))
 }
 
 /// An item of a plan.

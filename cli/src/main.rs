@@ -71,9 +71,6 @@ fn main() -> ExitCode {
 
 fn finish(screen: &Screen, result: Result<()>) -> ExitCode {
     screen.clear();
-    if rempart_api::response::has_left_out() {
-        screen.note("warning: the server has sent values that this version of rempart does not know, and has left out. Upgrade rempart.");
-    }
     let Err(failure) = result else { return ExitCode::SUCCESS };
     if !failure.text.is_empty() {
         // Start a new line after the terminal's "^C".

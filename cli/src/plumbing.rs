@@ -8,7 +8,6 @@ pub(crate) mod credential;
 pub(crate) mod failure;
 pub(crate) mod input;
 pub(crate) mod kinds;
-pub(crate) mod legacy;
 pub(crate) mod listing;
 pub(crate) mod output;
 pub(crate) mod preflight;

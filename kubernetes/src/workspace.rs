@@ -64,7 +64,7 @@ impl WorkspaceSettings {
         let signer = TokenSigner::new(account, &self.private_key_id, &read(&self.private_key_file)?)
             .with_context(|| format!("cannot sign in as {account}"))?;
         let authority = self.ca_file.as_ref().map(read).transpose()?;
-        let client = Client::with_authority(&self.server, "", authority.as_deref().map(str::as_bytes))
+        let client = Client::with_ca(&self.server, "", authority.as_deref().map(str::as_bytes))
             .context("cannot set up the connection to the REST API")?;
         tracing::info!(
             server = self.server,
@@ -74,7 +74,7 @@ impl WorkspaceSettings {
             "configured"
         );
         Ok(Workspace {
-            client: client.with_tokens(move || signer.token()).with_error_codes().patient(RETRY_PERIOD),
+            client: client.with_tokens(move || signer.token()).with_retries(RETRY_PERIOD),
             tenant: TokenSigner::tenant_of(account)?.to_owned(),
             name: self.workspace,
             cluster: self.cluster,

@@ -23,34 +23,34 @@ impl<'a> Conflict<'a> {
     pub fn from_error(failure: &'a ClientError) -> Option<Conflict<'a>> {
         // By class: the HTTP status depends on the route.
         let problem = failure.problem().filter(|problem| problem.class == ProblemType::ResourceConflict)?;
-        let is_final = matches!(problem.code(), Some(ErrorCode::Protected | ErrorCode::Managed));
+        let is_final = matches!(problem.code, Some(ErrorCode::Protected | ErrorCode::Managed));
         (!is_final).then_some(Conflict(problem))
     }
 
     /// Returns whether the request asks for a resource, address or CIDR block that another resource holds.
     pub fn is_held(self) -> bool {
-        matches!(self.0.code(), Some(ErrorCode::Attached | ErrorCode::NotReleased | ErrorCode::AddressInUse))
+        matches!(self.0.code, Some(ErrorCode::Attached | ErrorCode::NotReleased | ErrorCode::AddressInUse))
     }
 
     /// Returns whether the conflict ends without any further request.
     pub fn is_temporary(self) -> bool {
-        matches!(self.0.code(), Some(ErrorCode::NotReleased | ErrorCode::BeingCopied))
+        matches!(self.0.code, Some(ErrorCode::NotReleased | ErrorCode::BeingCopied))
     }
 
     /// Returns the resources that prevent a deletion. The server names the first few.
     pub fn users(self) -> Vec<Urn> {
-        match self.0.code() {
-            Some(ErrorCode::UsedBy | ErrorCode::HasSnapshots) => self.0.resources(),
+        match self.0.code {
+            Some(ErrorCode::UsedBy | ErrorCode::HasSnapshots) => self.0.resources.clone(),
             _ => Vec::new(),
         }
     }
 
     /// Returns each requested resource that is attached elsewhere, with its holder.
     pub fn attachments(self) -> Vec<(Urn, Urn)> {
-        if self.0.code() != Some(ErrorCode::Attached) {
+        if self.0.code != Some(ErrorCode::Attached) {
             return Vec::new();
         }
-        let mut resources = self.0.resources().into_iter();
+        let mut resources = self.0.resources.clone().into_iter();
         std::iter::from_fn(|| resources.next().zip(resources.next())).collect()
     }
 }
@@ -163,10 +163,10 @@ fn a_conflict_is_recognised_by_its_code() {
     let [ip, other, blue, green] =
         [(Kind::PublicIp, "www.a"), (Kind::PublicIp, "b"), (Kind::Nic, "blue"), (Kind::Nic, "green")]
             .map(|(kind, name)| Urn::in_workspace(kind, "acme", "shop", name));
-    let problem = |code, resources: &[Urn]| {
-        let (class, text) = (ProblemType::ResourceConflict, String::new);
-        Problem { class, title: text(), status: 409, detail: text(), instance: text(), sources: Vec::new() }
-            .with_code(code, resources)
+    let problem = |code, resources: &[Urn]| Problem {
+        code: Some(code),
+        resources: resources.to_vec(),
+        ..Problem::new(ProblemType::ResourceConflict, 409, "")
     };
     let attached = problem(ErrorCode::Attached, &[ip.clone(), blue.clone(), other.clone(), green.clone()]);
     assert_eq!(Conflict(&attached).attachments(), [(ip, blue.clone()), (other, green.clone())]);

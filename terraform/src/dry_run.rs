@@ -172,7 +172,7 @@ impl DryRunner {
                 planned.writes.clone()
             };
             // No retries: warnings must not delay a plan.
-            match client.clone().patient(Duration::ZERO).dry_run_with_warnings(&writes).await {
+            match client.clone().with_retries(Duration::ZERO).dry_run_with_warnings(&writes).await {
                 Ok(report) => (*answers, self.planned.lock().caveats) = report,
                 Err(_) => {
                     self.disable();

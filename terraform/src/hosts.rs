@@ -24,7 +24,7 @@ pub async fn take_over(
     if !has_default_settings(&view) {
         return None;
     }
-    let body = client.keeping_omitted(host.kind(), Some(&view), body);
+    let body = rempart_api::settings::keeping_omitted(body);
     let updated = client.put_if(host, &body, view.metadata.resource_version).await;
     Some(updated.map(|(_, view)| view))
 }

@@ -116,7 +116,7 @@ impl Provider {
             crate::restored::check_volumes(resource, client, prior, &plan.state)
                 .await
                 .map_err(|fault| vec![fault])?;
-            warnings = resize::check(resource, client, prior, &mut plan).await?;
+            warnings = resize::check(resource, client, prior, &plan).await?;
             warnings.extend(crate::settings::warn_of_released_backups(resource, client, prior, &plan).await);
         }
         self.check_replacement(resource, session, prior, &plan).await.map_err(|mut fault| {

@@ -19,7 +19,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use rempart_api::client::{Client, ClientError};
+use rempart_api::client::Client;
 use rempart_api::workflow::{Batch, BatchWrite, Mode};
 use rempart_api::{Kind, Reference, Scope, Urn};
 use tokio::sync::OwnedMutexGuard;
@@ -223,7 +223,6 @@ pub async fn check_snapshots(client: &Client, volume: &Urn) -> Result<(), Diagno
     batch.writes.push(deletion);
     let users = match client.batch(&batch, &Mode::DryRun).await {
         Ok(_) => Ok(Vec::new()),
-        Err(failure) if failure.is_unsupported() => list_snapshots(client, volume).await,
         Err(failure) => Conflict::from_error(&failure).map(Conflict::users).ok_or(failure),
     };
     let users = match users {
@@ -242,18 +241,6 @@ pub async fn check_snapshots(client: &Client, volume: &Urn) -> Result<(), Diagno
         names.join(", ")
     );
     Err(error(summary, detail))
-}
-
-/// Returns the snapshots of a volume in a cluster before version 4, which has no dry run for deletions.
-async fn list_snapshots(client: &Client, volume: &Urn) -> Result<Vec<Urn>, ClientError> {
-    let (collection, id) = (volume.sibling(Kind::Snapshot, ""), volume.to_string());
-    let mut all = client.list_all(&collection, None).await?;
-    all.retain(|snapshot| {
-        let volumes = snapshot.status.as_ref().and_then(|status| status["volumes"].as_array());
-        snapshot.metadata.deleted_at.is_none()
-            && volumes.into_iter().flatten().any(|one| one["resource"] == id)
-    });
-    Ok(all.iter().map(|snapshot| collection.with_name(&snapshot.metadata.name)).collect())
 }
 
 fn references(value: &Value) -> Vec<&str> {

@@ -1,13 +1,13 @@
 //! Changing an instance's SKU. A PUT cannot do that, so the provider calls the `resize` workflow.
 //!
-//! The plan makes a dry run of it. A cluster before version 4 has no workflows, so there the instance is replaced.
+//! The plan makes a dry run of it.
 
 use rempart_api::client::{Client, ClientError};
 use rempart_api::workflow::{ChangeAction, Mode, Resize, Workflow};
 use rempart_api::{Kind, Reference, Urn};
 
 use crate::convert::is_same;
-use crate::diagnostics::{at, error, from_failure, full_name, path, warning};
+use crate::diagnostics::{at, error, from_failure, full_name, warning};
 use crate::kinds::Resource;
 use crate::plan::{Plan, urn_of};
 use crate::protocol::Diagnostic;
@@ -51,8 +51,7 @@ pub fn refusal(resource: &Resource, instance: &Urn, failure: &ClientError) -> Ve
     from_failure(resource, "resize", instance, failure).into_iter().map(|fault| at(SKU, fault)).collect()
 }
 
-/// Checks a planned resize with the server, and returns warnings of a restart or a refusal. Makes `plan` a replacement if the cluster
-/// cannot resize.
+/// Checks a planned resize with the server, and returns warnings of a restart or a refusal.
 ///
 /// A refusal is only a warning: the same apply may create the SKU or free capacity, and a refused resize leaves the guest running.
 ///
@@ -62,27 +61,26 @@ pub async fn check(
     resource: &Resource,
     client: &Client,
     prior: &Object,
-    plan: &mut Plan,
+    plan: &Plan,
 ) -> Result<Vec<Diagnostic>, Vec<Diagnostic>> {
     let is_resized = |urn: &Urn| plan.replacing.is_empty() && is_planned(urn, prior, &plan.state);
     let Some(urn) = urn_of(resource, prior).filter(is_resized) else { return Ok(Vec::new()) };
-    // While the new SKU is unknown, a dry run with the current one shows whether the cluster can resize.
-    let is_known = plan.state.get(SKU).is_some_and(Value::is_known);
-    let workflow = workflow(&urn, if is_known { &plan.state } else { prior })?;
     let power =
         |instance: &Object, state: &str| instance.get("power_state").and_then(Value::text) == Some(state);
     let mut warnings = Vec::new();
-    let restarts = match client.workflow(&urn, &workflow, &Mode::DryRun).await {
-        Err(failure) if failure.is_unsupported() => {
-            plan.replacing.push(path(&[SKU]));
-            return Ok(Vec::new());
+    let dry_run = match plan.state.get(SKU) {
+        Some(sku) if sku.is_known() => {
+            Some(client.workflow(&urn, &workflow(&urn, &plan.state)?, &Mode::DryRun).await)
         }
-        Err(failure) if failure.problem().is_none() || failure.is_transient() => {
+        _ => None,
+    };
+    let restarts = match dry_run {
+        None => power(prior, "on"),
+        Some(Err(failure)) if failure.problem().is_none() || failure.is_transient() => {
             return Err(refusal(resource, &urn, &failure));
         }
-        _ if !is_known => power(prior, "on"),
-        Ok(changes) => changes.resources(ChangeAction::Restart).next().is_some(),
-        Err(failure) => {
+        Some(Ok(changes)) => changes.resources(ChangeAction::Restart).next().is_some(),
+        Some(Err(failure)) => {
             let summary = format!("The server would currently refuse to resize {}", full_name(&urn));
             let refusal = refusal(resource, &urn, &failure).into_iter().next();
             warnings.extend(refusal.map(|fault| at(SKU, warning(summary, fault.detail))));

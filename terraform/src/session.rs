@@ -141,22 +141,17 @@ impl Session {
                 at("ca_file", error("Cannot read the CA certificates", format!("{path}: {why}")))
             })
         });
-        let client = Client::with_authority(&server, &token, authority.transpose()?.as_deref());
-        let client = client
-            .map_err(|why| match why {
-                SetupError::PlainHttp(_) => at("server", error("Unencrypted connection", why.to_string())),
-                SetupError::Tls(_) => {
-                    at("ca_file", error("Cannot set up HTTPS verification", why.to_string()))
-                }
-            })?
-            .with_error_codes()
-            .refusing_dropped_fields();
+        let client = Client::with_ca(&server, &token, authority.transpose()?.as_deref());
+        let client = client.map_err(|why| match why {
+            SetupError::PlainHttp(_) => at("server", error("Unencrypted connection", why.to_string())),
+            SetupError::Tls(_) => at("ca_file", error("Cannot set up HTTPS verification", why.to_string())),
+        })?;
         let client = match signer {
             Some(signer) => client.with_tokens(move || signer.token()),
             None => client,
         };
         Ok(Session {
-            client: Some(client.patient(RETRY_PERIOD)),
+            client: Some(client.with_retries(RETRY_PERIOD)),
             tenant: read("tenant"),
             workspace: read("workspace"),
         })

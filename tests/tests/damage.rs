@@ -82,8 +82,9 @@ async fn await_exit(cluster: &mut Cluster, id: usize) -> String {
 async fn diverged_controller_is_quarantined() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut cluster = Cluster::start(&dir.path().join("c"), 3).await.expect("a cluster");
-    let client =
-        |cluster: &Cluster, id, subject| cluster.client(id, subject).expect("a client").patient(WAIT_TIMEOUT);
+    let client = |cluster: &Cluster, id, subject| {
+        cluster.client(id, subject).expect("a client").with_retries(WAIT_TIMEOUT)
+    };
     let operator = client(&cluster, 1, "operator");
     let tenant = json!({ "spec": { "owners": ["alice"] } });
     operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");
@@ -145,7 +146,7 @@ async fn controller_that_lost_its_log_does_not_rejoin() {
     let mut cluster = Cluster::start_layout(layout.clone(), &[]).await.expect("a cluster");
     let client = |id, subject: &str| {
         let token = layout.token(subject).expect("a token");
-        Client::new(&layout.url(id), &token).expect("a client").patient(WAIT_TIMEOUT)
+        Client::new(&layout.url(id), &token).expect("a client").with_retries(WAIT_TIMEOUT)
     };
     let operator = client(1, "operator");
     let tenant = json!({ "spec": { "owners": ["alice"] } });
@@ -179,7 +180,7 @@ async fn controller_that_lost_its_log_does_not_rejoin() {
     assert_eq!(founded(), 1, "once, at its first start");
     let workspaces = Urn::in_tenant(Kind::Workspace, "acme", "");
     assert_eq!(client(3, "alice").list_all(&workspaces, None).await.expect("a list").len(), 100);
-    let result = client(1, "operator").patient(Duration::ZERO).replicas().await;
+    let result = client(1, "operator").with_retries(Duration::ZERO).replicas().await;
     assert!(
         result.is_err()
             || result.is_ok_and(|list| list.items.iter().any(|one| one.id == 2) || list.warning.is_some())

@@ -31,7 +31,8 @@ async fn failover_does_not_wait_for_the_election_timeout() {
     let settings = [("REMPART_ELECTION_MS", silence.as_str())];
     let mut cluster = Cluster::start_with(&dir.path().join("c"), 3, &settings).await.expect("a cluster");
     let clients = |subject| -> Vec<Client> {
-        let client = |id| cluster.client(id, subject).expect("a client").patient(Duration::from_secs(60));
+        let client =
+            |id| cluster.client(id, subject).expect("a client").with_retries(Duration::from_secs(60));
         (1..=3).map(client).collect()
     };
     let (operators, alices) = (clients("operator"), clients("alice"));

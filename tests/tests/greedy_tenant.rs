@@ -86,8 +86,9 @@ async fn a_greedy_tenant_blocks_neither_another_tenant_nor_a_replacement() {
     let settings = [("REMPART_HTTP_CONNECTIONS", connections.as_str()), ("REMPART_SNAPSHOT_AFTER_MIB", "1")];
     let mut cluster = Cluster::start_layout(layout, &settings).await.expect("a cluster");
     cluster.settled_version().await;
-    let client =
-        |cluster: &Cluster, id, subject| cluster.client(id, subject).expect("a client").patient(WAIT_TIMEOUT);
+    let client = |cluster: &Cluster, id, subject| {
+        cluster.client(id, subject).expect("a client").with_retries(WAIT_TIMEOUT)
+    };
     let operator = client(&cluster, 1, "operator");
     for name in ["greedy", "modest"] {
         let (_, tenant) = operator

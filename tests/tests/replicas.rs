@@ -96,8 +96,9 @@ async fn controllers_come_and_go() {
     let layout = Layout::with_spares(&dir.path().join("c"), 3, 2).expect("ports");
     let settings = [("REMPART_SNAPSHOT_AFTER_MIB", "1")];
     let mut cluster = Cluster::start_layout(layout, &settings).await.expect("a cluster");
-    let client =
-        |cluster: &Cluster, id, subject| cluster.client(id, subject).expect("a client").patient(WAIT_TIMEOUT);
+    let client = |cluster: &Cluster, id, subject| {
+        cluster.client(id, subject).expect("a client").with_retries(WAIT_TIMEOUT)
+    };
     let operator = client(&cluster, 1, "operator");
     let tenant = json!({ "spec": { "owners": ["alice"] } });
     operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");
@@ -218,8 +219,8 @@ async fn controllers_come_and_go() {
 async fn removal_waits_for_a_slow_controller() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let cluster = Cluster::start(&dir.path().join("c"), 3).await.expect("a cluster");
-    let leading = leader(&cluster.client(1, "operator").expect("a client").patient(WAIT_TIMEOUT)).await;
-    let operator = cluster.client(leading, "operator").expect("a client").patient(WAIT_TIMEOUT);
+    let leading = leader(&cluster.client(1, "operator").expect("a client").with_retries(WAIT_TIMEOUT)).await;
+    let operator = cluster.client(leading, "operator").expect("a client").with_retries(WAIT_TIMEOUT);
     let slow = leading % 3 + 1;
     let leaving = (slow % 3 + 1) as u64;
     cluster.running(slow).signal(Signal::STOP);

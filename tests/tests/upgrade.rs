@@ -4,7 +4,6 @@
 //! current program to an earlier cluster version.
 
 mod omissions;
-mod rewrites;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -22,7 +21,7 @@ fn workspace(name: &str) -> Urn {
 }
 
 fn client(cluster: &Cluster, id: usize, subject: &str) -> Client {
-    cluster.client(id, subject).expect("a client").patient(WAIT_TIMEOUT)
+    cluster.client(id, subject).expect("a client").with_retries(WAIT_TIMEOUT)
 }
 
 async fn version(operator: &Client) -> u32 {

@@ -15,7 +15,7 @@ import { routes } from "./pages/routes";
 import { SignIn } from "./pages/sign-in";
 import { errorMessage } from "./components/dialog";
 import { Frame, SessionContext, theme } from "./components/frame";
-import { navigate, match, redirectLegacyUrl, useUrl, usePage } from "./components/router";
+import { navigate, match, useUrl, usePage } from "./components/router";
 import { localiseMessage } from "./messages";
 import { t } from "./locales";
 
@@ -160,6 +160,5 @@ function Invited() {
 if (keepInvitation(location.hash)) history.replaceState(null, "", INVITATION);
 // A pasted address that differs only in its fragment loads no page.
 addEventListener("hashchange", () => keepInvitation(location.hash) && location.replace(INVITATION));
-redirectLegacyUrl();
 theme();
 render(location.pathname === INVITATION ? <Invited /> : <App />, document.body);

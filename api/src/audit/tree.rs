@@ -1,4 +1,4 @@
-//! The Merkle tree over the audit trail, for `rempart audit verify`. It needs cluster version 6.
+//! The Merkle tree over the audit trail, for `rempart audit verify`.
 //!
 //! A tenant's administrators get the entries of other tenants only as hashes.
 

@@ -65,6 +65,10 @@ pub enum StatementState {
     Held,
     /// The statement never changes again.
     Closed,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// A sum in one currency.

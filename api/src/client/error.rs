@@ -51,6 +51,11 @@ pub enum ClientError {
 }
 
 impl ClientError {
+    /// Returns the server's error code, if it sent one that this release knows.
+    pub fn code(&self) -> Option<crate::ErrorCode> {
+        self.problem()?.code
+    }
+
     /// Returns the HTTP status, if there was a response.
     pub fn status(&self) -> Option<u16> {
         match self {

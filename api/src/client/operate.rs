@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{Client, ClientError, Idempotency, decode};
 use crate::audit::{self, AuditPage, AuditQuery};
 use crate::cluster;
-use crate::dry_run::{self, DryRun, DryRunReport, PlannedRequest, RightsQuery, Verdict, Write};
+use crate::dry_run::{self, DryRun, DryRunReport, PlannedRequest, RightsQuery, Write};
 use crate::fleet::{PlacementQuery, Placements};
 use crate::fleet_network::{self, FleetNetwork, NetworkPolicyChange};
 use crate::hardware::InitialPassword;
@@ -126,17 +126,6 @@ impl Client {
 
     /// Like [`Client::dry_run`], and returns the whole report, which includes the cost.
     pub async fn dry_run_report(&self, writes: &[(Urn, Value)]) -> Result<DryRunReport, ClientError> {
-        let mut report = self.verdicts(writes).await?;
-        for ((urn, body), verdict) in writes.iter().zip(&mut report.answers) {
-            match self.check_fields(urn, body).await {
-                Err(ClientError::Problem(problem)) => verdict.problem = Some(*problem),
-                checked => checked?,
-            }
-        }
-        Ok(report)
-    }
-
-    pub(super) async fn verdicts(&self, writes: &[(Urn, Value)]) -> Result<DryRunReport, ClientError> {
         let writes = writes
             .iter()
             .map(|(urn, body)| Write { path: self.write_path(urn), body: body.clone() })
@@ -144,7 +133,7 @@ impl Client {
         let url = format!("{}{}", self.base_url(), dry_run::PATH);
         let request = self.request(reqwest::Method::POST, &url).json(&DryRun { writes });
         let (status, body) = self.send_with_retries(request, &url, Idempotency::Idempotent).await?;
-        self.decode_verdicts(status, &url, body)
+        decode(status, &url, body)
     }
 
     /// Reads the instance-id, firmware and UEFI variables of an instance.
@@ -176,33 +165,8 @@ impl Client {
         let url = format!("{}{}", self.base_url(), dry_run::RIGHTS);
         let request = self.request(reqwest::Method::POST, &url).json(&query);
         let (status, body) = self.send_with_retries(request, &url, Idempotency::Idempotent).await?;
-        Ok(self
-            .decode_verdicts(status, &url, body)?
-            .answers
-            .into_iter()
-            .map(|verdict| verdict.problem)
-            .collect())
-    }
-
-    fn decode_verdicts(
-        &self,
-        status: u16,
-        url: &str,
-        body: Option<Value>,
-    ) -> Result<DryRunReport, ClientError> {
-        let DryRunReport { answers, warnings, warning_ids, monthly_cost } =
-            decode(status, url, body.clone())?;
-        let sent = body.unwrap_or_default();
-        let coded = |(at, verdict): (usize, Verdict)| Verdict {
-            problem: verdict.problem.map(|problem| self.coded(problem, &sent["answers"][at]["problem"])),
-            ..verdict
-        };
-        Ok(DryRunReport {
-            answers: answers.into_iter().enumerate().map(coded).collect(),
-            warnings,
-            warning_ids,
-            monthly_cost,
-        })
+        let report: DryRunReport = decode(status, &url, body)?;
+        Ok(report.answers.into_iter().map(|verdict| verdict.problem).collect())
     }
 
     /// Creates a single-use link that signs this client's subject in to the web console.

@@ -90,24 +90,24 @@ async fn retries_are_opt_in_and_only_for_idempotent_calls() {
     assert!(error.to_string().contains("x-request-id r-1"), "{error}");
 
     let server = MockServer::start(busy()).await;
-    server.client().patient(RETRY_PERIOD).get(&tenant()).await.unwrap();
+    server.client().with_retries(RETRY_PERIOD).get(&tenant()).await.unwrap();
     assert_eq!(server.request_count(), 3);
     let server = MockServer::start(busy()).await;
-    server.client().patient(RETRY_PERIOD).put(&tenant(), &json!({})).await.unwrap();
+    server.client().with_retries(RETRY_PERIOD).put(&tenant(), &json!({})).await.unwrap();
     assert_eq!(server.request_count(), 3);
 
     let server = MockServer::start(busy()).await;
-    let put = server.client().patient(RETRY_PERIOD).put_if(&tenant(), &json!({}), Some(1)).await;
+    let put = server.client().with_retries(RETRY_PERIOD).put_if(&tenant(), &json!({}), Some(1)).await;
     assert_eq!((put.unwrap_err().status(), server.request_count()), (Some(503), 1));
     let server = MockServer::start(busy()).await;
-    let act = server.client().patient(RETRY_PERIOD).act(&tenant(), "start").await;
+    let act = server.client().with_retries(RETRY_PERIOD).act(&tenant(), "start").await;
     assert_eq!((act.unwrap_err().status(), server.request_count()), (Some(503), 1));
 
     // The first attempt succeeded, but its response was lost.
     let server = MockServer::start(vec![problem(503), problem(404)]).await;
-    server.client().patient(RETRY_PERIOD).delete(&tenant()).await.unwrap();
+    server.client().with_retries(RETRY_PERIOD).delete(&tenant()).await.unwrap();
     let server = MockServer::start(vec![problem(404)]).await;
-    assert!(server.client().patient(RETRY_PERIOD).delete(&tenant()).await.is_err());
+    assert!(server.client().with_retries(RETRY_PERIOD).delete(&tenant()).await.is_err());
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn plain_http_is_refused_off_loopback() {
 #[tokio::test]
 async fn any_call_is_repeated_after_the_rate_limit() {
     let server = MockServer::start(vec![problem(429), (202, json!(null))]).await;
-    server.client().patient(RETRY_PERIOD).act(&tenant(), "restart").await.unwrap();
+    server.client().with_retries(RETRY_PERIOD).act(&tenant(), "restart").await.unwrap();
     assert_eq!(server.request_count(), 2);
 }
 
@@ -174,14 +174,14 @@ async fn create_is_conditional_and_reports_a_possible_earlier_success() {
     assert_eq!(detail(server.client().create(&tenant(), &json!({})).await.unwrap_err()), "it exists");
 
     let server = MockServer::start(vec![problem(503), exists()]).await;
-    let error = server.client().patient(RETRY_PERIOD).create(&tenant(), &json!({})).await.unwrap_err();
+    let error = server.client().with_retries(RETRY_PERIOD).create(&tenant(), &json!({})).await.unwrap_err();
     assert!(detail(error).ends_with("may have created it"));
 }
 
 #[tokio::test]
 async fn unreachable_server_is_retried_only_briefly() {
     let start = Instant::now();
-    let client = Client::new("http://127.0.0.1:1", "secret").unwrap().patient(Duration::from_secs(600));
+    let client = Client::new("http://127.0.0.1:1", "secret").unwrap().with_retries(Duration::from_secs(600));
     assert!(matches!(client.get(&tenant()).await, Err(ClientError::Transport { .. })));
     assert!(start.elapsed() < Duration::from_secs(10), "timed out waiting for the client to give up");
 }

@@ -61,9 +61,6 @@ pub enum Obstacle {
     Deleted,
 }
 
-/// Preferred name of [`Obstacle`].
-pub type WaitFailure = Obstacle;
-
 /// The error of a wait that did not reach its goal.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -213,7 +210,7 @@ async fn latest(watch: &mut Watch) -> Observation {
     }
 }
 
-/// Returns false if `error` calls for polling instead: an older server lacks the route, a proxy blocks it, or the caller has too
+/// Returns false if `error` calls for polling instead: a proxy blocks the route, or the caller has too
 /// many watches.
 fn can_be_watched(error: &ClientError) -> bool {
     match error {

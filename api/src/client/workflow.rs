@@ -5,12 +5,10 @@ use serde_json::Value;
 
 use super::{Client, ClientError, Idempotency, decode};
 use crate::Urn;
-use crate::workflow::{BATCHES, Batch, BatchWrite, Change, Mode, PROVIDER, Plan, Workflow, unlisted_changes};
+use crate::workflow::{BATCHES, Batch, BatchWrite, Change, Mode, PROVIDER, Plan, Workflow};
 
 impl Client {
     /// Runs or plans a workflow on `urn`.
-    ///
-    /// A cluster before version 4 refuses the call and changes nothing; see [`ClientError::is_unsupported`].
     pub async fn workflow(&self, urn: &Urn, workflow: &Workflow, mode: &Mode) -> Result<Plan, ClientError> {
         let url = format!("{}/providers/{PROVIDER}/v1/{}/{}", self.base_url(), urn.path(), workflow.name());
         let is_idempotent = match workflow {
@@ -25,8 +23,6 @@ impl Client {
     }
 
     /// Applies or plans several writes, all or none.
-    ///
-    /// A cluster before version 4 refuses the call and changes nothing; see [`ClientError::is_unsupported`].
     pub async fn batch(&self, batch: &Batch, mode: &Mode) -> Result<Plan, ClientError> {
         self.post_plan(&format!("{}{BATCHES}", self.base_url()), batch, mode, false).await
     }
@@ -66,7 +62,12 @@ fn with_unknown_changes_as_warning(mut plan: Value) -> Value {
     let Some(changes) = plan.get_mut("changes").and_then(Value::as_array_mut) else { return plan };
     let unknown: Vec<Value> =
         changes.extract_if(.., |change| Change::deserialize(&*change).is_err()).collect();
-    if let Some(warning) = unlisted_changes(&unknown) {
+    if !unknown.is_empty() {
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let all = Vec::from_iter(
+            unknown.iter().map(|own| format!("{} {}", text(&own["action"]), text(&own["ref"]))),
+        );
+        let warning = format!("this client is too old to list these further changes: {}", all.join(", "));
         let others = plan["warnings"].as_array().into_iter().flatten().cloned();
         plan["warnings"] = others.chain([warning.into()]).collect();
     }

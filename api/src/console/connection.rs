@@ -11,7 +11,7 @@ use tokio_tungstenite::tungstenite::handshake::{client::generate_key, derive_acc
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig, frame::coding};
 use tokio_tungstenite::tungstenite::{Bytes, Error, Message};
 
-use super::{ConsoleAccess, ConsoleKind, HTTP, MAX_LOG_BYTES, PROVIDER, SUBPROTOCOL, TOKEN_PREFIX, path};
+use super::{ConsoleAccess, ConsoleKind, MAX_LOG_BYTES, SUBPROTOCOL, TOKEN_PREFIX, path};
 use crate::Urn;
 use crate::client::{Client, ClientError};
 
@@ -58,8 +58,7 @@ impl Client {
     /// # Errors
     /// As for [`Client::console`].
     pub async fn gateway_console(&self, instance: &Urn) -> Result<ConsoleAccess, ClientError> {
-        self.console_at(format!("{}/providers/{PROVIDER}/v1/{}/{HTTP}", self.base_url(), instance.path()))
-            .await
+        self.console_at(format!("{}{}", self.base_url(), path(instance, ConsoleKind::Http))).await
     }
 
     async fn console_at(&self, url: String) -> Result<ConsoleAccess, ClientError> {

@@ -45,6 +45,10 @@ pub enum LeftoverPart {
     Capture,
     /// Files that an operator quarantined.
     Quarantined,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// Objects without a resource, and resources without their object, as reported by hosts and reachable controllers.
@@ -92,8 +96,10 @@ pub struct Orphan {
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub adoptable: bool,
     /// The repair that is currently available.
+    #[serde(default, deserialize_with = "serde_with::As::<serde_with::DefaultOnError>::deserialize")]
     pub repair: Option<Repair>,
     /// The repair that was requested and that the host has not confirmed yet.
+    #[serde(default, deserialize_with = "serde_with::As::<serde_with::DefaultOnError>::deserialize")]
     pub ordered: Option<Repair>,
 }
 
@@ -111,6 +117,10 @@ pub enum OrphanClass {
     Lost,
     /// A resource that is bound to a revoked host.
     HostRevoked,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// Image data (blobs) on controllers without a resource, and resources whose blob is missing. There are no manual repairs: each
@@ -136,9 +146,6 @@ pub struct NotAsked {
     /// The reason.
     pub why: String,
 }
-
-/// Preferred name of [`NotAsked`].
-pub type UnreportedController = NotAsked;
 
 /// A blob that is unreferenced or missing.
 #[serde_with::skip_serializing_none]
@@ -174,6 +181,10 @@ pub enum BlobOrphanClass {
     Missing,
     /// Present on a controller, but unreferenced.
     Unneeded,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// A repair that an operator can request for an orphan.

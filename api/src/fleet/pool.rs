@@ -34,6 +34,7 @@ pub struct HostPool {
 #[serde(rename_all = "camelCase")]
 pub struct CephHealth {
     /// The overall state.
+    #[serde(deserialize_with = "serde_with::As::<serde_with::DefaultOnError>::deserialize")]
     pub state: CephState,
     /// Codes of the failing health checks, such as `OSD_DOWN`.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]

@@ -49,7 +49,7 @@ pub struct ModelEndpointSpec {
     pub public_ip: Option<bool>,
     /// Up to 100 DNS names for which the cloud orders and renews a TLS certificate. They must resolve to the public address. The
     /// endpoint then serves only HTTPS, with an uploaded certificate only until the automatic one is issued.
-    #[schemars(length(min = 1, max = 100), extend("x-since" = 6))]
+    #[schemars(length(min = 1, max = 100))]
     pub domains: Option<Vec<String>>,
     /// TLS certificate in PEM format, followed by its intermediate certificates. With one, the endpoint serves only HTTPS.
     #[schemars(length(min = 1, max = 32768))]
@@ -120,6 +120,7 @@ pub struct ModelEndpointStatus {
     /// Public address.
     pub public_address: Option<String>,
     /// The purpose of the model.
+    #[serde(default, deserialize_with = "serde_with::As::<serde_with::DefaultOnError>::deserialize")]
     pub task: Option<ModelTask>,
     /// Whether the model is a reranker, which serves `/v1/rerank` instead of embeddings.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]

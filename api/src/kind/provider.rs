@@ -72,9 +72,6 @@ providers! {
 }
 
 impl Provider {
-    /// The providers of release 0.4.0. Prefer [`Provider::all`], because the length of this array cannot change.
-    pub const ALL: [Provider; 15] = crate::release::first_rows(PROVIDERS);
-
     /// Returns every provider, those of SECA's foundation first.
     pub fn all() -> impl Iterator<Item = Provider> {
         PROVIDERS.iter().copied()

@@ -77,10 +77,3 @@ codes! {
     /// The request would raise the monthly rate above an enforced budget.
     BudgetExceeded = "budget-exceeded",
 }
-
-impl ErrorCode {
-    /// Looks up a code by its name.
-    pub fn from_name(name: &str) -> Option<ErrorCode> {
-        ErrorCode::ALL.iter().copied().find(|code| code.name() == name)
-    }
-}

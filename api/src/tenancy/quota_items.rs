@@ -51,7 +51,7 @@ quota_items! {
     Addresses { name: "addresses", noun: "NIC addresses", since: 1 }
     /// Resources of every kind.
     Resources { name: "resources", noun: "resources", since: 1 }
-    /// GPUs of instances, of any model. Usage lists them only if some are used or limited, because clients of 0.3.0 lack this item.
+    /// GPUs of instances, of any model. Usage lists them only if some are used or limited.
     Gpus { name: "gpus", noun: "GPUs", since: 5 }
     /// Load balancers. Like GPUs, usage lists them only if some are used or limited.
     LoadBalancers { name: "loadBalancers", noun: "load balancers", since: 5 }
@@ -61,13 +61,7 @@ quota_items! {
     ObjectStorageGb { name: "objectStorageGB", noun: "GB of object storage", since: 6 }
 }
 
-/// Preferred name of [`Countable`].
-pub type QuotaItem = Countable;
-
 impl Countable {
-    /// The items of release 0.4.0. Prefer [`Countable::all`], because the length of this array cannot change.
-    pub const ALL: [Countable; 11] = crate::release::first_rows(ITEMS);
-
     /// The number of all items.
     pub const COUNT: usize = ITEMS.len();
 
@@ -76,10 +70,9 @@ impl Countable {
         ITEMS.iter().copied()
     }
 
-    /// Returns whether JSON has the item in `extendedQuota` and `extendedUsage`, because clients of 0.4.0 would reject it in `quota`
-    /// and `usage`.
+    /// Returns whether JSON has the item in `extendedQuota` and `extendedUsage`. The stored form of a quota depends on that.
     pub const fn is_extended(self) -> bool {
-        self as usize >= Countable::ALL.len()
+        self as usize > Countable::NatGateways as usize
     }
 }
 

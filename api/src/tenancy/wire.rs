@@ -8,7 +8,6 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::{Countable, Quota};
-use crate::additions::SINCE;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -68,17 +67,13 @@ fn limits<'de, D: Deserializer<'de>, const EXTENDED: bool>(deserializer: D) -> R
 fn schema_of(items: impl Iterator<Item = Countable>) -> Schema {
     let amounts = items.map(|item| {
         // The maximum is the largest integer that every JSON client can represent.
-        let mut amount = json!({ "type": "integer", "minimum": 0, "maximum": (1_u64 << 53) - 1 });
-        if item.since() > 1 {
-            amount[SINCE] = item.since().into();
-        }
-        (item.name(), amount)
+        (item.name(), json!({ "type": "integer", "minimum": 0, "maximum": (1_u64 << 53) - 1 }))
     });
     json_schema!({ "type": "object", "properties": Map::from_iter(amounts), "additionalProperties": false })
 }
 
 pub(super) fn quota_schema(_: &mut SchemaGenerator) -> Schema {
-    schema_of(Countable::ALL.into_iter())
+    schema_of(Countable::all().filter(|item| !item.is_extended()))
 }
 
 /// Returns the schema of a quota that only requests have, and that therefore is not split.
@@ -86,16 +81,12 @@ pub(crate) fn whole_quota_schema(_: &mut SchemaGenerator) -> Schema {
     schema_of(Countable::all())
 }
 
-/// Adds `extendedQuota` to the schema of a spec, once there is an item for it.
+/// Adds `extendedQuota` to the schema of a spec.
 pub(super) fn add_extended_quota(spec: &mut Schema) {
-    let items = || Countable::all().filter(|item| item.is_extended());
-    let (Some(first), Some(Value::Object(properties))) = (items().next(), spec.get_mut("properties")) else {
-        return;
-    };
-    let mut schema = schema_of(items());
+    let Some(Value::Object(properties)) = spec.get_mut("properties") else { return };
+    let mut schema = schema_of(Countable::all().filter(|item| item.is_extended()));
     // Generated clients must accept the items of later releases.
     schema.remove("additionalProperties");
-    schema.insert(SINCE.to_owned(), first.since().into());
     schema.insert("description".to_owned(), "Further limits, which work like those of `quota`.".into());
     properties.insert("extendedQuota".to_owned(), schema.into());
 }
@@ -104,7 +95,7 @@ pub(super) fn add_extended_quota(spec: &mut Schema) {
 fn only_released_items_are_in_the_released_member() {
     let spec = super::WorkspaceQuotaSpec { quota: Countable::all().zip(1..).collect() };
     let written = json!(spec);
-    assert_eq!(written["quota"], json!(Quota::from_iter(Countable::ALL.into_iter().zip(1..))));
+    assert_eq!(written["quota"], json!(Quota::from_iter(Countable::all().take(11).zip(1..))));
     assert_eq!(super::WorkspaceQuotaSpec::deserialize(written).unwrap(), spec);
     let misplaced = super::WorkspaceQuotaSpec::deserialize(json!({ "extendedQuota": { "gpus": 1 } }));
     assert_eq!(misplaced.unwrap_err().to_string(), "gpus belongs in quota");

@@ -25,7 +25,7 @@ pub struct WorkflowInfo {
     pub blank: fn() -> Workflow,
 }
 
-/// Defines `Workflow`, `TABLE`, `ROUTES` and `with_workflows!`.
+/// Defines `Workflow`, `TABLE` and `with_workflows!`.
 macro_rules! workflows {
     ($($workflow:ident($request:ty) {
         name: $name:literal, kinds: [$($kind:ident),+], since: $since:literal, verb: $verb:literal, summary: $summary:literal,
@@ -50,8 +50,6 @@ macro_rules! workflows {
             schema: schemars::SchemaGenerator::subschema_for::<$request>,
             blank: || Workflow::$workflow(<$request>::default()),
         }),+];
-
-        const ROUTES: &[(&str, &[Kind])] = &[$(($name, &[$(Kind::$kind),+])),+];
 
         impl Workflow {
             /// Returns this workflow's row.

@@ -162,7 +162,7 @@ pub struct Restore {
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub start: bool,
     /// Rolls the existing instance back: its volumes are replaced by those of the backup, and its other settings stay. A running guest
-    /// is shut down and started again. Requires cluster version 5.
+    /// is shut down and started again.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub in_place: bool,
     /// With `inPlace`: keeps the replaced volumes instead of deleting them.

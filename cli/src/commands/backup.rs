@@ -294,7 +294,7 @@ async fn roll_back(
         if restarts(&pending.plan) { "The guest will be shut down and started again. " } else { "" };
     let question = format!("{restart}Roll {} back to backup {:?}?", full_name(instance), backup.name());
     confirm(session.screen, restore.consent.yes, &question).await?;
-    let plan = pending.execute(session, restore.consent, timeout).await?;
+    let plan = pending.execute(session, restore.consent).await?;
     if !no_wait {
         let waited = wait_for_change(session, instance, "restore", &plan, timeout).await;
         waited

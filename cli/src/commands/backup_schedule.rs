@@ -5,7 +5,6 @@ use std::io::IsTerminal as _;
 use rempart_api::backup::ScheduleSpec;
 use rempart_api::workflow::{ChangeAction, Plan};
 use rempart_api::{Kind, Reference, Urn, safeguards};
-use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::args::Consent;
@@ -194,16 +193,9 @@ pub(crate) async fn list_released(session: &Session<'_>, schedule: &Urn, body: &
     Ok(!released.is_empty())
 }
 
-/// Returns the plan of a write. Fails if the spec needs cluster version 4 and the server lacks it: an older controller would ignore
-/// the unknown fields, and then delete backups that the user meant to keep. Plans came with the same version.
+/// Returns the plan of a write.
 async fn plan(session: &Session<'_>, schedule: &Urn, body: &Value) -> Result<Plan> {
-    let uses_calendar = ScheduleSpec::deserialize(&body["spec"]).is_ok_and(|spec| spec.uses_calendar());
     match session.client.plan_put(schedule, body).await {
-        Err(error) if error.is_unsupported() && uses_calendar => Err(Failure::new(
-            Exit::Refused,
-            "--at, --time-zone, --all-instances and retention by day, week or month need cluster version 4",
-        )
-        .next("Use --every-hours and --keep until the operator has upgraded all controllers")),
         Err(error) if error.is_transient() => Err(session.failure("write", schedule, &error)),
         // The write itself reports any other refusal.
         plan => Ok(plan.unwrap_or_default()),

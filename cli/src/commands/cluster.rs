@@ -328,6 +328,7 @@ fn rows(replicas: &[Replica]) -> Vec<Vec<Cell>> {
                 ReplicaRole::Voter => ("voter", Tone::Good),
                 ReplicaRole::Joining => ("joining", Tone::Busy),
                 ReplicaRole::Leaving => ("leaving", Tone::Busy),
+                ReplicaRole::Unknown => ("unknown", Tone::Plain),
             };
             let own = status.own.as_ref();
             let missing = own.map(|own| own.missing_history).filter(|missing| *missing > 0);

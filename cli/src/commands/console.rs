@@ -201,7 +201,7 @@ async fn relay(
 
 fn should_reconnect(end: &ConsoleEnd) -> bool {
     match end {
-        ConsoleEnd::Closed { code, .. } => CloseCode::helps_to_ask_again(*code),
+        ConsoleEnd::Closed { code, .. } => CloseCode::is_retryable(*code),
         ConsoleEnd::Broken(_) => true,
     }
 }

@@ -195,7 +195,7 @@ pub(crate) async fn serve(session: &Session<'_>, serve: &Serve) -> Result<()> {
         confirm(session.screen, serve.consent.yes, &format!("Replace the instance of {}?", full_name(&urn)))
             .await?;
     }
-    pending.execute(session, serve.consent, None).await?;
+    pending.execute(session, serve.consent).await?;
     if let Some(secret) = secret.as_ref().filter(|_| session.screen.shows_tables()) {
         session.screen.print(&format!("API key, shown only once: {secret}\n"))?;
     }

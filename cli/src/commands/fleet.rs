@@ -211,6 +211,7 @@ fn blob_row(one: &BlobOrphan, now_ms: i64) -> Vec<Cell> {
         BlobOrphanClass::Lost => "lost",
         BlobOrphanClass::Missing => "missing",
         BlobOrphanClass::Unneeded => "unneeded",
+        BlobOrphanClass::Unknown => "unknown",
     };
     // Show the owners first; for unreferenced data, only the message.
     let details = match &one.references[..] {
@@ -235,6 +236,7 @@ fn row(orphan: &Orphan) -> Vec<Cell> {
         OrphanClass::ForeignDomain => "foreign-domain",
         OrphanClass::Lost => "lost",
         OrphanClass::HostRevoked => "host-revoked",
+        OrphanClass::Unknown => "unknown",
     };
     let mut parts: Vec<&str> = orphan.parts.iter().map(|part| part_name(*part)).collect();
     if orphan.running {
@@ -273,5 +275,6 @@ fn part_name(part: LeftoverPart) -> &'static str {
         LeftoverPart::GuestDirectory => "guest-directory",
         LeftoverPart::Capture => "capture",
         LeftoverPart::Quarantined => "quarantined",
+        LeftoverPart::Unknown => "unknown",
     }
 }

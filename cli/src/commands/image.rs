@@ -131,24 +131,7 @@ fn word(value: &impl ValueEnum) -> String {
 /// The annotation that holds the SHA-256 of an image's source file.
 const DIGEST_ANNOTATION: &str = "rempart.image.sha256";
 
-impl Upload {
-    /// Returns the arguments that upload a prepared disk as a BIOS image.
-    pub(crate) fn of_bios_disk(disk: &DiskFile, name: &str) -> Upload {
-        Upload {
-            file: disk.path.clone(),
-            name: name.to_owned(),
-            format: Some(disk.format),
-            arch: Arch::Amd64,
-            boot: Boot::Bios,
-            initializer: Initializer::CloudInit22,
-            hardware_profile: None,
-            login_name: None,
-            volume_sku: None,
-            create_workspace: false,
-            keep_volume: false,
-        }
-    }
-}
+impl Upload {}
 
 /// Inspects the file before any request is sent.
 pub(crate) fn open(screen: &Screen, upload: &Upload) -> Result<SourceFile> {

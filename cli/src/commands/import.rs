@@ -24,7 +24,7 @@ pub(crate) use foreign::appliance_notes;
 
 use std::path::PathBuf;
 
-use rempart_api::protection::{DELETION_PROTECTION, ON};
+use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::{ResourceView, Urn};
 use serde_json::{Value, json};
 
@@ -163,14 +163,10 @@ fn mark_as_imported(body: &mut Value, mark: &str) {
 fn unfinished(body: &Value) -> Value {
     let mut body = body.clone();
     set_entry(&mut body, "annotations", UNFINISHED, "true");
-    remove_protection(&mut body);
+    if let Some(extensions) = body.get_mut("extensions").and_then(Value::as_object_mut) {
+        extensions.remove(DELETION_PROTECTION);
+    }
     body
-}
-
-/// Removes the deletion protection extension. Returns whether it was on.
-fn remove_protection(body: &mut Value) -> bool {
-    let extensions = body.get_mut("extensions").and_then(Value::as_object_mut);
-    extensions.and_then(|all| all.remove(DELETION_PROTECTION)).is_some_and(|value| value == ON)
 }
 
 fn is_unfinished(view: &ResourceView) -> bool {

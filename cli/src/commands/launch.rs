@@ -22,7 +22,6 @@ use serde_json::{Value, json};
 use crate::args::WaitOptions;
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::legacy::LegacyOptions;
 use crate::plumbing::session::{Session, full_name, referred};
 use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, DryRunOption, name_beside};
@@ -149,8 +148,7 @@ pub(crate) async fn run(session: &Session<'_>, run: &Run, files: GuestFiles) -> 
     session
         .screen
         .if_interrupted("Interrupted; the instance may have been created. It is safe to repeat the command.");
-    let options = LegacyOptions { timeout: None, rolls_back: run.rm_on_failure };
-    let plan = workflow::execute_with(session, &instance, &launch, options).await?;
+    let plan = workflow::execute(session, &instance, &launch).await?;
     let is_new = plan.resources(ChangeAction::Create).any(|urn| *urn == instance);
     if !run.wait_options.no_wait {
         workflow::note_if_interrupted(session, "launch", &instance);

@@ -171,16 +171,8 @@ async fn begin(client: &Client, login: &Login, screen: &Screen) -> Result<Starte
         .output()
         .map(|output| output.stdout)
         .unwrap_or_default();
-    let started = client.begin_login(String::from_utf8_lossy(&host).trim()).await.map_err(|error| {
-        match error.problem() {
-            // An older controller asks for a token on every route that it does not know.
-            Some(problem) if matches!(problem.status, 401 | 404) => {
-                Failure::new(Exit::Refused, "this server is too old for rempart login")
-                    .next("Ask its operator for an upgrade or a token")
-            }
-            _ => Failure::of_call("sign in", &error),
-        }
-    })?;
+    let started = client.begin_login(String::from_utf8_lossy(&host).trim()).await;
+    let started = started.map_err(|error| Failure::of_call("sign in", &error))?;
     let url = sanitise(&started.url);
     screen.note(&format!("Open this address in a browser, on any device:\n\n    {url}\n"));
     screen.note(&format!(

@@ -105,17 +105,8 @@ pub(crate) async fn migrate(session: &Session<'_>, args: &Migrate) -> Result<()>
     let body = json!({ "spec": spec });
     let refused = |error: ClientError| refusal(session, &subject, &error);
     if args.dry_run {
-        let preview = match session.client.preview_moves(&MoveRequest::Migration(spec.clone())).await {
-            // Servers of 0.3.0 can only say whether they would accept the request.
-            Err(error) if error.status() == Some(404) => {
-                let problems = session.client.dry_run(&[(urn, body)]).await.map_err(refused)?;
-                if let Some(problem) = problems.into_iter().flatten().next() {
-                    return Err(refused(ClientError::Problem(Box::new(problem))));
-                }
-                MovePreview { moves: Vec::new(), warnings: Vec::new() }
-            }
-            preview => preview.map_err(refused)?,
-        };
+        let preview =
+            session.client.preview_moves(&MoveRequest::Migration(spec.clone())).await.map_err(refused)?;
         let target = preview.moves.first().and_then(|planned| planned.target.as_ref()).or(args.to.as_ref());
         let to = target.map(|host| sanitise(&format!(" to host {host}"))).unwrap_or_default();
         session.screen.note(&format!("{} can be migrated{to}. Nothing was changed.", full_name(&subject)));
@@ -210,6 +201,9 @@ pub(crate) fn note_preview(session: &Session<'_>, preview: &MovePreview) {
             (MoveAction::Wait, _) => "wait".to_owned(),
             (MoveAction::Stay, true) => "keep running on its host".to_owned(),
             (MoveAction::Stay, false) => "stay on its host".to_owned(),
+            (MoveAction::Unknown, _) => {
+                "be treated in a way that this version of rempart does not know".to_owned()
+            }
         };
         let reason = planned.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
         session

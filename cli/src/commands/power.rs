@@ -58,25 +58,13 @@ fn verb(action: &InstanceAction) -> &str {
     if matches!(action, InstanceAction::UpgradeHardware) { "upgrade the hardware of" } else { action.name() }
 }
 
-/// Requests a power action in any state. With an older server, waits until the instance is ready for the action.
+/// Requests a power action in any state.
 pub(crate) async fn request_action(session: &Session<'_>, urn: &Urn, action: &InstanceAction) -> Result<()> {
-    let Err(error) = session.client.want(urn, action).await else { return Ok(()) };
-    let has_no_older_way = matches!(
-        action,
-        InstanceAction::Resize(_) | InstanceAction::Reinitialize | InstanceAction::UpgradeHardware
-    );
-    if !error.is_unsupported() || has_no_older_way {
-        return Err(session.failure(verb(action), urn, &error));
-    }
-    let view = wait::until(session, urn, Goal::Active, WaitOptions { no_wait: false, timeout: None }).await?;
-    let on = view.as_ref().is_some_and(is_on);
-    let name = match action {
-        InstanceAction::Start if on => return Ok(()),
-        InstanceAction::Stop if !on => return Ok(()),
-        InstanceAction::Restart if !on => "start",
-        other => other.name(),
-    };
-    session.client.act(urn, name).await.map_err(|error| session.failure(name, urn, &error))
+    session
+        .client
+        .request_action(urn, action)
+        .await
+        .map_err(|error| session.failure(verb(action), urn, &error))
 }
 
 pub(crate) async fn run(session: &Session<'_>, action: &InstanceAction, power: &Power) -> Result<()> {
@@ -110,7 +98,7 @@ pub(crate) async fn run(session: &Session<'_>, action: &InstanceAction, power: &
 
 /// Tells the user that stopping does not end the charges, if there are any prices.
 async fn note_remaining_cost(session: &Session<'_>) {
-    let client = session.client.clone().patient(std::time::Duration::ZERO);
+    let client = session.client.clone().with_retries(std::time::Duration::ZERO);
     if Box::pin(client.prices()).await.is_ok_and(|prices| !prices.items.is_empty()) {
         session.screen.note("Stopped instances and their volumes are charged until you delete them. To see the prices: rempart prices");
     }

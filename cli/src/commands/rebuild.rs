@@ -105,7 +105,7 @@ pub(crate) async fn run(session: &Session<'_>, rebuild: &Rebuild, files: GuestFi
         question.insert_str(0, "The guest will be shut down and started again. ");
     }
     confirm(session.screen, rebuild.consent.yes, &question).await?;
-    let plan = pending.execute(session, rebuild.consent, rebuild.timeout).await?;
+    let plan = pending.execute(session, rebuild.consent).await?;
     wait_for_change(session, &urn, "rebuild", &plan, rebuild.timeout).await?;
     for old in plan.resources(ChangeAction::Keep).filter(|kept| kept.kind() == Kind::BlockStorage) {
         let name = old.name();

@@ -49,7 +49,7 @@ pub(crate) async fn run(session: &Session<'_>, resize: &Resize) -> Result<()> {
     if restarts(&pending.plan) {
         confirm(session.screen, resize.consent.yes, &question).await?;
     }
-    let plan = pending.execute(session, resize.consent, resize.timeout).await?;
+    let plan = pending.execute(session, resize.consent).await?;
     wait_for_change(session, &urn, "resize", &plan, resize.timeout).await?;
     workflow::print_instance(session, &urn).await
 }

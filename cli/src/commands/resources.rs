@@ -95,11 +95,13 @@ pub(crate) async fn explain(session: &Session<'_>, explain: &Explain) -> Result<
 
 pub(crate) fn format_explanation(name: &str, explanation: &Standing, now: i64) -> String {
     let Some(state) = explanation.state else {
-        return match rempart_api::response::has_left_out() {
-            true => format!("{name} exists, in a state that this version of rempart does not know."),
-            false => format!("{name} exists; this kind has no state."),
-        };
+        return format!("{name} exists; this kind has no state.");
     };
+    if state == rempart_api::Phase::Unknown {
+        return format!(
+            "{name} exists, in a state that this version of rempart does not know. Upgrade rempart."
+        );
+    }
     let mut text = format!("{name} is {}", state.name());
     match explanation.power_state {
         Some(PowerState::On) => text.push_str(", power on"),
@@ -281,7 +283,7 @@ pub(crate) async fn confirm_deletions(
     );
     let mut deleted = Vec::new();
     for one in pending {
-        let plan = one.execute(session, consent, None).await;
+        let plan = one.execute(session, consent).await;
         deleted.extend(deletions(&plan.map_err(|failure| note_submitted(failure, "deletion", &deleted))?));
     }
     Ok(deleted)

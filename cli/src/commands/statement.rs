@@ -146,6 +146,9 @@ fn notes(statement: &Statement) -> Vec<String> {
             format!("{month} can still change, until an operator closes it with rempart statement close.")
         }
         StatementState::Closed => format!("{month} is closed."),
+        StatementState::Unknown => {
+            format!("{month} is in a state that this version of rempart does not know.")
+        }
     }];
     notes.extend(statement.unobserved.iter().map(|period| {
         let treatment =

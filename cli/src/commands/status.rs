@@ -155,7 +155,7 @@ fn format_finding(screen: &Screen, finding: &Finding) -> String {
     let (word, tone) = match finding.urgency {
         Urgency::Now => ("NOW", Tone::Bad),
         Urgency::Soon => ("SOON", Tone::Busy),
-        Urgency::Note => ("NOTE", Tone::Plain),
+        Urgency::Note | Urgency::Unknown => ("NOTE", Tone::Plain),
     };
     let word = screen.tint(tone, &format!("{word:<5}"));
     format!("\n{word} {}\n      {}\n", sanitise(&finding.message), sanitise(&finding.next))

@@ -43,7 +43,8 @@ enum PeriodOption {
 }
 
 const HEADINGS: [&str; 6] = ["CPU", "MEMORY", "READ", "WRITTEN", "RECEIVED", "SENT"];
-const NO_SAMPLES: &str = "There are no metrics. Only running instances have them, from a minute after their start, and only on hosts with release 0.4.0 or later.";
+const NO_SAMPLES: &str =
+    "There are no metrics. Only running instances have them, from a minute after their start.";
 
 fn cells(point: &MetricsPoint, memory_limit_bytes: Option<u64>) -> [String; 6] {
     let limit = memory_limit_bytes.map(|limit| format!(" of {}", bytes(limit))).unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 use rempart_api::session::SignInLink;
-use rempart_api::tenancy::{QuotaItem, parse_limit};
+use rempart_api::tenancy::{Countable, parse_limit};
 use rempart_api::user::{Invite, Onboarding, SUBJECT_PREFIX};
 use rempart_api::{Kind, Urn};
 use serde_json::json;
@@ -31,7 +31,7 @@ The link is valid once, for seven days. To replace it, repeat the command with t
         new_tenant: Option<String>,
         /// Limits of the new tenant, such as instances=5,vCPU=8,ramGB=16,storageGB=100; other items are unlimited
         #[arg(long, value_name = "ITEM=NUMBER", value_delimiter = ',', value_parser = parse_limit, requires = "new_tenant")]
-        quota: Vec<(QuotaItem, u64)>,
+        quota: Vec<(Countable, u64)>,
     },
     /// Remove all passkeys and recovery codes of an account, and print a new invitation link
     #[command(after_help = "\

@@ -184,7 +184,7 @@ fn of_problem(operation: &str, problem: &Problem) -> Failure {
     if !unsaid.is_empty() {
         text.push_str(&format!(" (invalid: {})", sanitise(&unsaid.join(", "))));
     }
-    Failure { exit, text, forbidden: problem.class == ProblemType::Forbidden, code: problem.code() }
+    Failure { exit, text, forbidden: problem.class == ProblemType::Forbidden, code: problem.code }
 }
 
 /// Returns the scheme, host and port of a URL, or of each in a list.

@@ -1,6 +1,6 @@
 //! Preflight checks, which a multi-step command runs before its first change so that it does not stop half-way.
 //!
-//! The server performs the checks. If it cannot (an older release, too many resources), the command goes ahead and each step is
+//! The server performs the checks. If there are too many resources, the command goes ahead and each step is
 //! validated on its own.
 
 use rempart_api::client::ClientError;
@@ -49,7 +49,7 @@ fn can_have_warnings(urn: &Urn) -> bool {
 /// Prints the server's warnings about a single PUT. A refusal is left to the PUT itself.
 pub(crate) async fn warn_of_write(session: &Session<'_>, urn: &Urn, body: &Value) {
     if can_have_warnings(urn) {
-        let client = session.client.clone().patient(std::time::Duration::ZERO);
+        let client = session.client.clone().with_retries(std::time::Duration::ZERO);
         let (_, warnings) =
             Box::pin(client.dry_run_with_warnings(&[(urn.clone(), body.clone())])).await.unwrap_or_default();
         warnings.iter().for_each(|warning| warn(session, warning));
@@ -66,7 +66,7 @@ pub(crate) async fn warn_of_deletions(session: &Session<'_>, urns: &[Urn], shown
         batch.writes.push(deletion);
     }
     if !batch.writes.is_empty() {
-        let client = session.client.clone().patient(std::time::Duration::ZERO);
+        let client = session.client.clone().with_retries(std::time::Duration::ZERO);
         let plan = Box::pin(client.batch(&batch, &Mode::DryRun)).await.unwrap_or_default();
         plan.warnings
             .iter()

@@ -123,8 +123,8 @@ impl Settings {
                 Some(pem)
             }
         };
-        match Client::with_authority(&self.server, "", ca.as_deref()) {
-            Ok(client) => Ok(client.patient(RETRY_TIMEOUT).with_error_codes().refusing_dropped_fields()),
+        match Client::with_ca(&self.server, "", ca.as_deref()) {
+            Ok(client) => Ok(client.with_retries(RETRY_TIMEOUT)),
             Err(_) => Err(match &self.ca_file {
                 Some(path) => Failure::usage(format!("{} contains no PEM certificate", path.display())),
                 None => Failure::usage(
@@ -291,12 +291,6 @@ impl<'a> Session<'a> {
     /// Creates a resource, or returns the existing one unchanged.
     pub(crate) async fn create_or_find(&self, urn: &Urn, body: &Value) -> Result<Option<ResourceView>> {
         let Err(error) = self.client.create(urn, body).await else { return Ok(None) };
-        if error.code() == Some(ErrorCode::ClusterVersion) {
-            if let Some(view) = self.find(urn).await? {
-                return Ok(Some(view));
-            }
-            return self.put(urn, body, None).await.map(|_| None);
-        }
         if class(&error) == Some(ProblemType::PreconditionFailed)
             && let Some(view) = self.find(urn).await?
         {
@@ -351,8 +345,8 @@ fn class(error: &ClientError) -> Option<ProblemType> {
 
 /// Returns the missing resource that a server's error names.
 fn missing_resource(problem: &Problem) -> Option<Urn> {
-    let is_missing = matches!(problem.code(), Some(ErrorCode::NotFound | ErrorCode::ParentNotFound));
-    problem.resources().into_iter().next().filter(|_| is_missing)
+    let is_missing = matches!(problem.code, Some(ErrorCode::NotFound | ErrorCode::ParentNotFound));
+    problem.resources.clone().into_iter().next().filter(|_| is_missing)
 }
 
 /// A component of a resource's scope.

@@ -1,7 +1,6 @@
 //! Calls the server's workflows, and presents their plans.
 //!
-//! The server carries out a workflow completely or not at all, so interrupting a command only ends its wait. A cluster before
-//! version 4 has no workflows; [`crate::plumbing::legacy`] then stands in for it.
+//! The server carries out a workflow completely or not at all, so interrupting a command only ends its wait.
 
 mod refusal;
 
@@ -12,12 +11,11 @@ use rempart_api::{ErrorCode, Kind, Urn};
 use crate::args::{Consent, WaitOptions};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::kinds::word;
-use crate::plumbing::legacy::LegacyOptions;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::table::{self, Cell};
 use crate::plumbing::wording::with_full_names;
-use crate::plumbing::{addresses, argument, legacy, output};
+use crate::plumbing::{addresses, argument, output};
 
 /// The `--dry-run` option of commands that call a workflow.
 #[derive(Debug, Clone, Copy, Default, clap::Args)]
@@ -41,22 +39,12 @@ pub(crate) struct InstanceArgs {
 
 /// Returns the changes that a workflow would make. Prints nothing.
 pub(crate) async fn plan(session: &Session<'_>, urn: &Urn, workflow: &Workflow) -> Result<Plan> {
-    call(session, urn, workflow, &Mode::DryRun, LegacyOptions::default()).await
+    call(session, urn, workflow, &Mode::DryRun).await
 }
 
 /// Starts a workflow, and notes its changes and warnings on standard error. Does not wait for completion.
 pub(crate) async fn execute(session: &Session<'_>, urn: &Urn, workflow: &Workflow) -> Result<Plan> {
-    execute_with(session, urn, workflow, LegacyOptions::default()).await
-}
-
-/// Like [`execute`], with options for a cluster that has no workflows.
-pub(crate) async fn execute_with(
-    session: &Session<'_>,
-    urn: &Urn,
-    workflow: &Workflow,
-    options: LegacyOptions,
-) -> Result<Plan> {
-    let plan = call(session, urn, workflow, &Mode::Run, options).await?;
+    let plan = call(session, urn, workflow, &Mode::Run).await?;
     note_changes(session, &plan);
     note_caveats(session, &plan, &Plan::default());
     Ok(plan)
@@ -89,15 +77,9 @@ impl PendingWorkflow {
         note_caveats(session, &self.plan, &Plan::default());
     }
 
-    /// Starts the workflow, provided that it still has the confirmed plan. `timeout` limits each wait of a legacy workflow.
-    pub(crate) async fn execute(
-        &self,
-        session: &Session<'_>,
-        consent: Consent,
-        timeout: Option<u64>,
-    ) -> Result<Plan> {
-        let options = LegacyOptions { timeout, rolls_back: false };
-        let run = async |mode| call(session, &self.urn, &self.workflow, &mode, options).await;
+    /// Starts the workflow, provided that it still has the confirmed plan.
+    pub(crate) async fn execute(&self, session: &Session<'_>, consent: Consent) -> Result<Plan> {
+        let run = async |mode| call(session, &self.urn, &self.workflow, &mode).await;
         let plan = match run(Mode::Confirmed(self.plan.id.clone())).await {
             // `--yes` confirms the command, not a particular plan.
             Err(failure) if consent.yes && failure.code == Some(ErrorCode::PlanChanged) => {
@@ -113,21 +95,11 @@ impl PendingWorkflow {
     }
 }
 
-async fn call(
-    session: &Session<'_>,
-    urn: &Urn,
-    workflow: &Workflow,
-    mode: &Mode,
-    options: LegacyOptions,
-) -> Result<Plan> {
-    if !legacy::is_own_plan(mode) {
-        match session.client.workflow(urn, workflow, mode).await {
-            Ok(plan) => return Ok(plan),
-            Err(error) if error.is_unsupported() => {}
-            Err(error) => return Err(Box::pin(refusal::explain(session, urn, workflow, &error)).await),
-        }
+async fn call(session: &Session<'_>, urn: &Urn, workflow: &Workflow, mode: &Mode) -> Result<Plan> {
+    match session.client.workflow(urn, workflow, mode).await {
+        Ok(plan) => Ok(plan),
+        Err(error) => Err(Box::pin(refusal::explain(session, urn, workflow, &error)).await),
     }
-    Box::pin(legacy::run(session, urn, workflow, mode, options)).await
 }
 
 /// Returns the name that a workflow's body uses for an argument, which may be a path. The resource must be in the scope of `subject`.

@@ -7,7 +7,7 @@ use rempart_api::migration::{DrainItemState, MoveAction, MovePreview, PlannedMov
 use uuid::Uuid;
 
 use crate::core::envelope::{ENVELOPE_FORMAT, Envelope};
-use crate::core::message::{Message, MessageIds};
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::object::instance::is_on;
 use crate::core::state::State;
@@ -15,30 +15,31 @@ use crate::fleet::migration::drain::{DrainAction, next_action, restart_condition
 use crate::fleet::migration::{DueMigration, subjects};
 
 /// Describes a migration that was just created in `state`.
-pub fn preview_migration(state: &State, urn: &Urn, ids: &mut MessageIds) -> Option<MovePreview> {
+pub fn preview_migration(state: &State, urn: &Urn) -> Option<MovePreview> {
     let migration = state.get(urn)?;
     Some(with_warnings(
         state,
         &migration.migration()?.progress.source,
-        vec![planned_move(state, migration, ids)?],
-        ids,
+        vec![planned_move(state, migration)?],
+        Vec::new(),
     ))
 }
 
 /// Predicts the course of a drain that was just requested in `state`, assuming that every migration succeeds.
-pub fn preview_drain(state: &State, host: &str, ids: &mut MessageIds) -> Option<MovePreview> {
+pub fn preview_drain(state: &State, host: &str) -> Option<MovePreview> {
     let drain = state.host_detail(host)?.drain.as_deref()?;
     let (mut future, mut moves) = (state.clone(), Vec::new());
     for (number, subject) in (1..).zip(subjects(state, host)) {
-        let mut stays = |action: MoveAction, reason: Message| PlannedMove {
+        let stays = |action: MoveAction, reason: Message| PlannedMove {
             resource: subject.urn.to_string(),
             running: is_on(subject),
             action,
             target: None,
-            reason: Some(ids.text(reason)),
+            reason_id: reason.id(),
+            reason: Some(reason.into()),
         };
         moves.push(match next_action(&future, drain, subject) {
-            DrainAction::Follow(migration) => planned_move(&future, migration, ids)?,
+            DrainAction::Follow(migration) => planned_move(&future, migration)?,
             DrainAction::ShutDown(why) => {
                 stays(MoveAction::Shutdown, message!(_, "{why}; {}", restart_condition(state, subject)))
             }
@@ -57,10 +58,12 @@ pub fn preview_drain(state: &State, host: &str, ids: &mut MessageIds) -> Option<
                 };
                 match future.apply(future.applied_index() + 1, &envelope).outcome {
                     Ok(_) => {
-                        let planned = planned_move(&future, future.by_uid(uid)?, ids)?;
-                        PlannedMove {
-                            reason: fallback_reason.map(|why| ids.text(why)).or(planned.reason),
-                            ..planned
+                        let planned = planned_move(&future, future.by_uid(uid)?)?;
+                        match fallback_reason {
+                            Some(why) => {
+                                PlannedMove { reason_id: why.id(), reason: Some(why.into()), ..planned }
+                            }
+                            None => planned,
                         }
                     }
                     Err(refusal) => stays(MoveAction::Stay, refusal.detail),
@@ -68,44 +71,45 @@ pub fn preview_drain(state: &State, host: &str, ids: &mut MessageIds) -> Option<
             }
         });
     }
-    let mut preview = with_warnings(state, host, moves, ids);
-    preview.warnings.extend(
-        state.services_held_by(host).filter(|service| !state.can_hand_over(service)).map(|service| {
-            ids.text(message!(
-                "balancer.drain-warning",
-                "No other host can receive the traffic of {}, which is down while this host is.",
-                service.urn
-            ))
-        }),
-    );
-    Some(preview)
+    let stranded = state.services_held_by(host).filter(|service| !state.can_hand_over(service));
+    let outages = stranded.map(|service| {
+        message!(
+            "balancer.drain-warning",
+            "No other host can receive the traffic of {}, which is down while this host is.",
+            service.urn
+        )
+    });
+    Some(with_warnings(state, host, moves, outages.collect()))
 }
 
-fn planned_move(state: &State, migration: &Object, ids: &mut MessageIds) -> Option<PlannedMove> {
+fn planned_move(state: &State, migration: &Object) -> Option<PlannedMove> {
     let detail = migration.migration()?;
     let blocker = state.transfer_blocker(detail).filter(|_| !detail.holds_transfer_slot());
+    let reason = blocker
+        .map(|blocker| message!("migration.preview-waits", "it first waits for {}", blocker.describe(state)));
     Some(PlannedMove {
         resource: detail.progress.subject.clone(),
         running: is_on(state.by_uid(detail.subject())?),
         action: if detail.progress.live { MoveAction::Live } else { MoveAction::Cold },
         target: Some(detail.progress.target.clone()),
-        reason: blocker.map(|blocker| {
-            ids.text(message!("migration.preview-waits", "it first waits for {}", blocker.describe(state)))
-        }),
+        reason_id: reason.as_ref().and_then(Message::id),
+        reason: reason.map(String::from),
     })
 }
 
-fn with_warnings(state: &State, source: &str, moves: Vec<PlannedMove>, ids: &mut MessageIds) -> MovePreview {
+fn with_warnings(state: &State, source: &str, moves: Vec<PlannedMove>, others: Vec<Message>) -> MovePreview {
     let targets =
         moves.iter().filter(|planned| planned.running).filter_map(|planned| planned.target.as_deref());
     let hosts: BTreeSet<&str> = targets.flat_map(|target| [source, target]).collect();
     let warning = |host: &str| {
-        ids.text(message!(
+        message!(
             "migration.preview-old-agent",
             "The agent on host {host} is older than release 0.4.0. It ignores the network policy, does not report locked volumes, \
              and cannot migrate local volumes live under AppArmor. Upgrade it first, which does not interrupt its guests."
-        ))
+        )
     };
-    let warnings = hosts.into_iter().filter(|host| !state.runs_preflight(host)).map(warning).collect();
-    MovePreview { moves, warnings }
+    let outdated = hosts.into_iter().filter(|host| !state.runs_preflight(host));
+    let warnings = Vec::from_iter(outdated.map(warning).chain(others));
+    let warning_ids = warnings.iter().map(Message::id).collect();
+    MovePreview { moves, warnings: warnings.into_iter().map(String::from).collect(), warning_ids }
 }

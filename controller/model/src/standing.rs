@@ -129,7 +129,7 @@ fn unavailable_host(state: &State, object: &Object) -> Option<(Arc<Object>, Curr
         HostState::Revoked | HostState::Unreachable | HostState::NoHypervisor => {
             Some((host.clone(), current_step(state, host)?))
         }
-        HostState::Joining | HostState::Cordoned | HostState::Ready => None,
+        HostState::Joining | HostState::Cordoned | HostState::Ready | HostState::Unknown => None,
     }
 }
 

@@ -16,7 +16,6 @@ mod broker;
 mod callbacks;
 mod disk;
 mod identity;
-mod kind;
 mod refused;
 mod server;
 mod slots;
@@ -45,8 +44,8 @@ use uuid::Uuid;
 pub use blocks::BlockSink;
 pub use broker::ConsoleStream;
 pub use disk::{DiskFile, DiskPart};
-pub use kind::ConsoleKind;
 pub use refused::ConsoleError;
+pub use rempart_api::console::ConsoleKind;
 pub use server::Server;
 pub use slots::{MAX_PER_CALLER, MAX_PER_INSTANCE};
 

@@ -1,7 +1,6 @@
 //! Parses request bodies.
 
 use rempart_api::action::Resize;
-use rempart_api::additions::OlderClient;
 use rempart_api::fields::{self, UnknownField};
 use rempart_api::migration::Drain;
 use rempart_api::safeguards::OmittedSafeguards;
@@ -18,26 +17,20 @@ use crate::service::Body;
 pub(super) const MAX_LABELS: usize = 128;
 
 /// Parses a PUT body, and also returns the unknown spec fields that were ignored. Metadata and status are accepted and ignored,
-/// unless they contradict the path. `older_client` is the result of [`super::headers::older_client`].
+/// unless they contradict the path.
 pub(super) fn parse_put(
     urn: &Urn,
     region: &str,
     bytes: &[u8],
-    older_client: Option<u32>,
 ) -> Result<(Body, Vec<UnknownField>), ApiError> {
     let json = json::read(bytes).map_err(|error| {
         ApiError::BadRequest(message!("request.body-not-json", "the body is not valid JSON: {error}"))
     })?;
-    read_put(urn, region, &json, older_client)
+    read_put(urn, region, &json)
 }
 
 /// Like [`parse_put`], for already parsed JSON.
-pub(super) fn read_put(
-    urn: &Urn,
-    region: &str,
-    json: &Value,
-    older_client: Option<u32>,
-) -> Result<(Body, Vec<UnknownField>), ApiError> {
+pub(super) fn read_put(urn: &Urn, region: &str, json: &Value) -> Result<(Body, Vec<UnknownField>), ApiError> {
     let (body, unknown) = match &json[KEEP_OMITTED] {
         Value::Null | Value::Bool(false) => read_replacement(urn, region, json)?,
         Value::Bool(true) => {
@@ -52,8 +45,7 @@ pub(super) fn read_put(
             ));
         }
     };
-    let older_client = older_client.map(|version| OlderClient::new(version, urn.kind(), json));
-    Ok((Body { older_client, omitted: OmittedSafeguards::of(urn.kind(), json), ..body }, unknown))
+    Ok((Body { omitted: OmittedSafeguards::of(urn.kind(), json), ..body }, unknown))
 }
 
 fn read_replacement(urn: &Urn, region: &str, json: &Value) -> Result<(Body, Vec<UnknownField>), ApiError> {

@@ -9,7 +9,6 @@ use rempart_api::dry_run::{
 use rempart_api::fields::UnknownField;
 use rempart_api::migration::{MoveRequest, name_for};
 use rempart_api::{Kind, Urn, abridge, json};
-use rempart_model::messages::MessageIds;
 use rempart_model::{HostAction, message, preview_drain, preview_migration};
 use serde::de::DeserializeOwned;
 
@@ -34,8 +33,7 @@ fn preview(
     region: &str,
     caller: &Caller,
     request: MoveRequest,
-) -> Result<serde_json::Value, ApiError> {
-    let mut ids = MessageIds::default();
+) -> Result<rempart_api::migration::MovePreview, ApiError> {
     let preview = match request {
         MoveRequest::Drain { host, fallback } => {
             rempart_api::check_short_name(&host)
@@ -43,18 +41,18 @@ fn preview(
             let urn = Urn::global(Kind::Host, &host);
             let call = Call::Host { urn, if_unmodified_since: None, action: HostAction::Drain(fallback) };
             run.write(caller, call)?;
-            preview_drain(run.state(), &host, &mut ids)
+            preview_drain(run.state(), &host)
         }
         MoveRequest::Migration(spec) => {
             let urn = Urn::global(Kind::Migration, &name_for("preview", uuid::Uuid::now_v7()));
             let mut call = RouteTarget::Item(urn.clone()).call(&Method::PUT)?;
-            call.set_body(body::read_put(&urn, region, &serde_json::json!({ "spec": spec }), None)?.0);
+            call.set_body(body::read_put(&urn, region, &serde_json::json!({ "spec": spec }))?.0);
             run.write(caller, call)?;
-            preview_migration(run.state(), &urn, &mut ids)
+            preview_migration(run.state(), &urn)
         }
     };
     let missing = || service::Fault::Internal("the previewed request left no record".to_owned());
-    Ok(ids.attach(preview.ok_or_else(|| ServiceError::Fault(missing()))?))
+    Ok(preview.ok_or_else(|| ServiceError::Fault(missing()))?)
 }
 
 pub(super) async fn answer_writes(context: RequestContext, request: HttpRequest) -> HttpResult {
@@ -66,20 +64,22 @@ pub(super) async fn answer_writes(context: RequestContext, request: HttpRequest)
     check_count(writes.len(), "writes")?;
     let mut run = settings.service.dry_run().await?;
     let region = settings.service.region();
-    let (mut answers, mut ids) = (Vec::with_capacity(writes.len()), MessageIds::default());
+    let mut answers = Vec::with_capacity(writes.len());
     for write in writes {
         let mut unknown_fields = Vec::new();
         let refused =
             validate_write(&mut run, &region, (&caller, &head.headers), &write, &mut unknown_fields).err();
-        let problem = refused.map(|failure| failure.into_problem(&write.path, settings.statuses, &mut ids));
+        let problem = refused.map(|failure| failure.into_problem(&write.path, settings.statuses));
         answers.push(Verdict { path: abridge::value(&write.path).into_owned(), problem, unknown_fields });
         // Yield to other requests.
         tokio::task::consume_budget().await;
     }
     let mut report = DryRunReport::default();
     (report.answers, report.monthly_cost) = (answers, run.monthly_cost());
-    report.warnings = run.warnings(&caller).into_iter().map(|warning| ids.text(warning)).collect();
-    Ok(axum::Json(ids.attach(report)).into_response())
+    let warnings = run.warnings(&caller);
+    report.warning_ids = warnings.iter().map(rempart_model::Message::id).collect();
+    report.warnings = warnings.into_iter().map(String::from).collect();
+    Ok(axum::Json(report).into_response())
 }
 
 pub(super) async fn answer_permissions(context: RequestContext, request: HttpRequest) -> HttpResult {
@@ -89,16 +89,15 @@ pub(super) async fn answer_permissions(context: RequestContext, request: HttpReq
     let RightsQuery { requests } = parse(&read(&head.headers, body).await?, shape)?;
     check_count(requests.len(), "requests")?;
     let run = context.settings.service.dry_run().await?;
-    let (mut answers, mut ids) = (Vec::with_capacity(requests.len()), MessageIds::default());
+    let mut answers = Vec::with_capacity(requests.len());
     for request in requests {
         let refused = check_right(&run, &caller, &request).err();
-        let problem =
-            refused.map(|failure| failure.into_problem(&request.path, context.settings.statuses, &mut ids));
+        let problem = refused.map(|failure| failure.into_problem(&request.path, context.settings.statuses));
         let path = abridge::value(&request.path).into_owned();
         answers.push(Verdict { path, problem, unknown_fields: Vec::new() });
         tokio::task::yield_now().await;
     }
-    Ok(axum::Json(ids.attach(DryRunAnswer { answers })).into_response())
+    Ok(axum::Json(DryRunAnswer { answers }).into_response())
 }
 
 fn parse<T: DeserializeOwned>(bytes: &[u8], shape: &str) -> Result<T, ApiError> {
@@ -163,7 +162,7 @@ fn validate_write(
     let Call::Put { urn, .. } = &call else {
         return Err(ApiError::BadRequest("a dry run accepts only writes to resources".into()));
     };
-    match confirmed.and_then(|()| body::read_put(urn, region, &write.body, headers::older_client(sent))) {
+    match confirmed.and_then(|()| body::read_put(urn, region, &write.body)) {
         Ok((parsed, unknown)) => {
             call.set_body(parsed);
             *unknown_fields = unknown;

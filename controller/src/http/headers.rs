@@ -3,8 +3,7 @@
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use rempart_api::ProblemType;
 use rempart_api::fields::UnknownField;
-use rempart_api::release::Release;
-use rempart_model::{ClusterVersion, Refusal, RefusalClass, SHARED_TENANT};
+use rempart_model::{Refusal, RefusalClass, SHARED_TENANT};
 
 use super::problem::ApiError;
 use crate::service::{DeletedFilter, ServiceError};
@@ -19,12 +18,6 @@ pub(super) fn check_accept(headers: &HeaderMap) -> Result<(), ApiError> {
         Some((_, true)) => Ok(()),
         _ => Err(ApiError::NotAcceptable),
     }
-}
-
-/// Returns the newest cluster version that the caller knows, if it is one of our clients and older than this controller.
-pub(super) fn older_client(headers: &HeaderMap) -> Option<u32> {
-    let release = Release::of_user_agent(headers.get(header::USER_AGENT)?.to_str().ok()?)?;
-    Some(release.cluster_version()).filter(|version| *version < ClusterVersion::NEWEST.0)
 }
 
 /// An Accept media range that covers JSON.

@@ -227,8 +227,7 @@ async fn answer(context: RequestContext, route: Option<Route>, request: HttpRequ
         }
     } else if let Call::Put { urn, .. } = &call {
         let region = service.region();
-        let parse =
-            |bytes: bytes::Bytes| body::parse_put(urn, &region, &bytes, headers::older_client(&head.headers));
+        let parse = |bytes: bytes::Bytes| body::parse_put(urn, &region, &bytes);
         let parsed = read(&head.headers, body).await.and_then(parse);
         let (parsed, unknown) = permissions_first(service, id, &caller, &call, parsed).await?;
         call.set_body(parsed);
@@ -276,7 +275,7 @@ async fn answer(context: RequestContext, route: Option<Route>, request: HttpRequ
                 json(text).into_response()
             }
             Reply::Orphans(of_hosts) => orphans::with_blobs(settings, *of_hosts, true).await,
-            Reply::Plan(plan) => workflow::respond(*plan, false, &head.headers),
+            Reply::Plan(plan) => workflow::respond(*plan, false),
             Reply::Accepted => return Err(ApiError::internal()),
         };
         return Ok(([(APPLIED_INDEX, index.to_string())], answer).into_response());
@@ -292,7 +291,7 @@ async fn answer(context: RequestContext, route: Option<Route>, request: HttpRequ
             json(text).into_response()
         }
         Reply::Orphans(of_hosts) => orphans::with_blobs(settings, *of_hosts, false).await,
-        Reply::Plan(plan) => workflow::respond(*plan, is_write, &head.headers),
+        Reply::Plan(plan) => workflow::respond(*plan, is_write),
         Reply::Accepted => StatusCode::ACCEPTED.into_response(),
     };
     Ok((warnings, answer).into_response())

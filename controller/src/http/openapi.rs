@@ -31,7 +31,6 @@ mod cluster;
 mod download;
 mod dry_run;
 mod events;
-mod message_ids;
 mod metrics;
 mod object_storage;
 mod operate;
@@ -75,7 +74,6 @@ pub(super) fn document() -> Value {
     dry_run::add(&mut paths, &mut schemas);
     workflow::add(&mut paths, &mut schemas);
     session::add(&mut paths, &mut schemas);
-    message_ids::add(&mut schemas);
     let problem = schemas.subschema_for::<Problem>();
     let tags = Vec::from_iter(Provider::all().map(|provider| json!({ "name": provider.name() })));
     let quota_items = Countable::all()
@@ -278,7 +276,7 @@ fn request_schema(row: &KindInfo, spec: Value) -> Value {
     let spec = if optional { or_null(spec) } else { spec };
     let keep = json!({
         "type": ["boolean", "null"],
-        "description": "Keeps the Rempart settings that the request omits; null clears a setting. Requires cluster version 5",
+        "description": "Keeps the Rempart settings that the request omits; null clears a setting",
     });
     json!({
         "type": "object",

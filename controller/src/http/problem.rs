@@ -7,9 +7,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use rempart_api::message::MessageId;
 use rempart_api::{ErrorCode, Problem, ProblemSource, ProblemType};
-use rempart_model::messages::MessageIds;
 use rempart_model::{Message, RefusalClass, message};
 
 use crate::auth::AuthError;
@@ -83,17 +81,15 @@ impl ApiError {
     }
 
     /// Converts the failure into a problem that is part of another response.
-    pub(super) fn into_problem(self, path: &str, table: StatusTable, ids: &mut MessageIds) -> Problem {
-        let ProblemResponse { problem, detail_id, .. } = self.problem_response(path, table);
-        Problem { detail: ids.text(Message::with_id(problem.detail, detail_id)), ..problem }
+    pub(super) fn into_problem(self, path: &str, table: StatusTable) -> Problem {
+        self.problem_response(path, table).problem
     }
 
     pub(super) fn into_response(self, path: &str, table: StatusTable) -> Response {
-        let ProblemResponse { problem, detail_id, allow, challenge, wait_seconds } =
-            self.problem_response(path, table);
+        let ProblemResponse { problem, allow, challenge, wait_seconds } = self.problem_response(path, table);
         let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let reason = FailureReason(truncate(&problem.detail, 256));
-        let mut response = (status, axum::Json(problem.with_detail_id(detail_id))).into_response();
+        let mut response = (status, axum::Json(problem)).into_response();
         response.extensions_mut().insert(reason);
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
@@ -129,7 +125,10 @@ impl ApiError {
         let (status, class, detail) = match self {
             ApiError::Coded(code, error) => {
                 let response = error.problem_response(path, table);
-                return ProblemResponse { problem: response.problem.with_code(code, &[]), ..response };
+                return ProblemResponse {
+                    problem: Problem { code: Some(code), ..response.problem },
+                    ..response
+                };
             }
             ApiError::TooOften(wait) => {
                 wait_seconds = wait.as_secs() + 1;
@@ -231,28 +230,24 @@ impl ApiError {
             }
             ApiError::Service(ServiceError::Fault(fault)) => fault_problem(&fault),
         };
-        let problem = Problem {
-            class,
-            title: class.title().to_owned(),
-            status: status.as_u16(),
-            detail: rempart_api::abridge::message(&detail),
-            instance: truncate_path(path).to_owned(),
-            sources: sources.iter().map(truncate_source).collect(),
-        };
+        let mut problem = Problem::new(class, status.as_u16(), rempart_api::abridge::message(&detail));
+        truncate_path(path).clone_into(&mut problem.instance);
+        problem.sources = sources.iter().map(truncate_source).collect();
         // The arguments of an abridged text would repeat the input in full.
-        let detail_id = detail.id().filter(|_| detail == problem.detail);
-        let problem = match cause {
-            Some((code, resources)) => problem.with_code(code, &resources),
-            None => problem,
-        };
-        ProblemResponse { problem, detail_id, allow, challenge, wait_seconds }
+        if detail == problem.detail {
+            problem.detail_id = detail.id();
+        }
+        if let Some((code, resources)) = cause {
+            problem.code = Some(code);
+            problem.resources = resources;
+        }
+        ProblemResponse { problem, allow, challenge, wait_seconds }
     }
 }
 
 /// A problem and the values of its response headers.
 struct ProblemResponse {
     problem: Problem,
-    detail_id: Option<MessageId>,
     /// Methods that the path supports.
     allow: Option<&'static str>,
     challenge: &'static str,
@@ -376,6 +371,6 @@ fn an_abridged_detail_has_no_id() {
     for (length, has_id) in [(10, true), (100_000, false)] {
         let urn = rempart_api::Urn::global(rempart_api::Kind::Host, &"a".repeat(length));
         let error = ApiError::Service(rempart_model::Refusal::not_found(&urn).into());
-        assert_eq!(error.problem_response("/", StatusTable::Spec).detail_id.is_some(), has_id);
+        assert_eq!(error.problem_response("/", StatusTable::Spec).problem.detail_id.is_some(), has_id);
     }
 }

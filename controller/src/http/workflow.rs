@@ -91,8 +91,7 @@ fn mode(query: &str) -> Result<Mode, ApiError> {
     Ok(mode)
 }
 
-pub(super) fn respond(plan: Plan, is_write: bool, sent: &HeaderMap) -> Response {
-    let plan = plan.for_client(headers::older_client(sent).unwrap_or(u32::MAX));
+pub(super) fn respond(plan: Plan, is_write: bool) -> Response {
     (if is_write { StatusCode::ACCEPTED } else { StatusCode::OK }, axum::Json(plan)).into_response()
 }
 
@@ -120,7 +119,7 @@ pub(super) async fn answer_batch(context: RequestContext, request: HttpRequest) 
     let trace =
         Some(traceparent(head.headers.get("traceparent").and_then(|value| value.to_str().ok()), context.id));
     match context.settings.service.call(Request { trace, ..Request::new(context.id, caller, call) }).await {
-        Ok(Reply::Plan(plan)) => Ok((warnings, respond(*plan, is_write, &head.headers)).into_response()),
+        Ok(Reply::Plan(plan)) => Ok((warnings, respond(*plan, is_write)).into_response()),
         Ok(_) => Err(ApiError::internal()),
         Err(error) => Err(ApiError::Service(error)),
     }
@@ -151,7 +150,7 @@ fn parse_write(
             ));
         }
         (Some(json), false) => {
-            let (parsed, unknown) = body::read_put(call.urn(), region, json, headers::older_client(sent))?;
+            let (parsed, unknown) = body::read_put(call.urn(), region, json)?;
             call.set_body(parsed);
             if warnings.is_empty() {
                 *warnings = headers::warnings(&unknown);

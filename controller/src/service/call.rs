@@ -3,7 +3,6 @@
 mod page;
 
 use rempart_api::action::{InstanceAction, Resize};
-use rempart_api::additions::OlderClient;
 use rempart_api::fleet::{Orphans, Repair};
 use rempart_api::migration::DrainFallback;
 use rempart_api::safeguards::OmittedSafeguards;
@@ -410,9 +409,6 @@ pub struct Body {
     /// For a request that keeps its omitted settings: the section and key of each member that it has, even as null.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub stated: Option<Vec<(String, String)>>,
-    /// Present if the client is older than this controller. A leader of 0.4.0 ignores it.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub older_client: Option<OlderClient>,
     /// The safeguards that the request does not mention, and therefore keeps.
     #[serde(default)]
     pub omitted: OmittedSafeguards,
@@ -427,7 +423,6 @@ impl Body {
             extensions: StringMap::new(),
             spec: Spec::from(WorkspaceSpec::default()),
             stated: None,
-            older_client: None,
             omitted: OmittedSafeguards::default(),
         }
     }

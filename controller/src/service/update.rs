@@ -1,5 +1,4 @@
-//! PUTs that keep the settings or safeguards which they omit (`rempart_api::settings`, `rempart_api::safeguards`), or the additions
-//! that their client cannot know (`rempart_api::additions`).
+//! PUTs that keep the settings or safeguards which they omit (`rempart_api::settings`, `rempart_api::safeguards`).
 //!
 //! The leader completes the body from the stored resource, so the log holds an ordinary PUT and the rule can change in any release.
 //! That PUT is proposed as a batch that expects the version which it was completed from. It therefore undoes no concurrent write.
@@ -44,11 +43,7 @@ impl Call {
     /// Returns the resource of which this call keeps omitted parts, if any.
     pub(super) fn kept_from<'a>(&self, state: &'a State) -> Option<&'a Object> {
         match self {
-            Call::Put { urn, body, .. }
-                if body.stated.is_some()
-                    || body.older_client.is_some()
-                    || !body.omitted.fields.is_empty() =>
-            {
+            Call::Put { urn, body, .. } if body.stated.is_some() || !body.omitted.fields.is_empty() => {
                 state.get(urn).map(|object| &**object)
             }
             _ => None,
@@ -75,9 +70,6 @@ impl Service {
         let kind = existing.urn.kind();
         let stored = json!(view(state, &opened, STORED));
         let mut merged = if body.stated.is_some() { settings::merge(kind, &stored, &update) } else { parsed };
-        if let Some(client) = &body.older_client {
-            client.keep_additions(kind, &stored, &mut merged);
-        }
         for field in &body.omitted.fields {
             if let Some(value) = stored["spec"].get(field) {
                 merged["spec"][field] = value.clone();
@@ -96,7 +88,6 @@ impl Service {
             extensions: map("extensions"),
             spec,
             stated: None,
-            older_client: None,
             omitted: body.omitted.clone(),
         })
     }

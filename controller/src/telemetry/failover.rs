@@ -28,6 +28,7 @@ fn fence_label(state: FenceState) -> &'static str {
         FenceState::Fencing => "fencing",
         FenceState::Fenced => "fenced",
         FenceState::Lifting => "lifting",
+        FenceState::Unknown => "unknown",
     }
 }
 
@@ -38,6 +39,7 @@ fn hold_label(hold: FenceHold) -> &'static str {
         FenceHold::ManyHostsSilent => "many-hosts-silent",
         FenceHold::LiftInterrupted => "lift-interrupted",
         FenceHold::UnseenSinceRestore => "unseen-since-restore",
+        FenceHold::Unknown => "unknown",
     }
 }
 

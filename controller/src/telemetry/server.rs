@@ -66,6 +66,7 @@ fn publish(report: &MachineReport) {
         let shown_to = match certificate.shown_to {
             CertificateUse::Machines => "machines",
             CertificateUse::Api => "api",
+            CertificateUse::Unknown => "unknown",
         };
         let expires_unix_s =
             u32::try_from(certificate.not_after.unix_ms() / 1000).map_or(f64::INFINITY, f64::from);

@@ -57,8 +57,12 @@ fn migrations_are_counted_by_phase_and_for_an_hour_by_outcome() {
 
 #[test]
 fn drain_is_exported_with_its_remaining_resources() {
-    let item =
-        DrainItem { resource: "vm".to_owned(), state: DrainItemState::Blocked, message: String::new() };
+    let item = DrainItem {
+        message_id: None,
+        resource: "vm".to_owned(),
+        state: DrainItemState::Blocked,
+        message: String::new(),
+    };
     let drain = DrainStatus {
         since: Timestamp::from_unix_ms(0),
         fallback: DrainFallback::None,
@@ -81,6 +85,7 @@ fn drain_is_exported_with_its_remaining_resources() {
 #[test]
 fn failover_is_exported_with_its_hold_and_remaining_resources() {
     let item = |automatic, blocked| FailoverItem {
+        blocked_id: None,
         resource: "vm".to_owned(),
         automatic,
         blocked,

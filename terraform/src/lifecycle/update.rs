@@ -68,11 +68,7 @@ impl Lifecycle<'_> {
         }
         let mut body = body(self.resource, planned);
         add_untraced(self.resource, config, Some(prior), &stored.spec, &mut body["spec"]);
-        let body = self.client.keeping_omitted(
-            urn.kind(),
-            Some(&stored),
-            &settings::changes(self.resource, prior, body),
-        );
+        let body = rempart_api::settings::keeping_omitted(&settings::changes(self.resource, prior, body));
         if self.needs_put(&urn, prior, planned) {
             let mut body = body.clone();
             if urn.kind() == Kind::Instance {
@@ -92,7 +88,7 @@ impl Lifecycle<'_> {
             switch_system().await?;
         }
         if first_boot::is_read_again(prior, planned, config) {
-            let requested = self.client.want(&urn, &InstanceAction::Reinitialize).await;
+            let requested = self.client.request_action(&urn, &InstanceAction::Reinitialize).await;
             requested.map_err(|failure| refused("reinitialize", failure))?;
         }
         let mut waited = WaitResult::Reached(None);

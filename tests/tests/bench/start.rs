@@ -18,7 +18,7 @@ async fn empty_cluster() {
     let settings = [("REMPART_LOG", "warn")];
     let mut cluster = Cluster::start_with(&dir.path().join("c"), 3, &settings).await.expect("a cluster");
     let operator = cluster.client(1, "operator").expect("a client");
-    let operator = operator.patient(Duration::ZERO);
+    let operator = operator.with_retries(Duration::ZERO);
     let tenant = json!({ "spec": { "owners": ["alice"] } });
     let (mut writes, mut readies) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {

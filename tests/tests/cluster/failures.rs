@@ -322,7 +322,8 @@ pub(crate) async fn quorum_loss_returns_503(bench: &mut Fixture) {
         let stale = read(stale).await.expect("a body");
         assert_eq!((stale.status, stale.version()), (200, before), "{stale:?}");
         // Only operators can see which replicas are down.
-        let client = |subject| bench.cluster.client(left, subject).expect("a client").patient(WAIT_TIMEOUT);
+        let client =
+            |subject| bench.cluster.client(left, subject).expect("a client").with_retries(WAIT_TIMEOUT);
         let members =
             client("operator").replicas().await.expect("the remaining replica returns its local view");
         assert!(members.warning.is_some_and(|warning| warning.contains("no leader is reachable")));

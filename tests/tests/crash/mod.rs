@@ -41,7 +41,7 @@ async fn histories_under_crashes_are_linearizable() {
     let mut cluster = Cluster::start(&dir.path().join("c"), 3).await.expect("a cluster");
     let operators: Vec<Client> =
         (1..=3).map(|id| cluster.client(id, "operator").expect("a client")).collect();
-    let alice = cluster.client(1, "alice").expect("a client").patient(WAIT_TIMEOUT);
+    let alice = cluster.client(1, "alice").expect("a client").with_retries(WAIT_TIMEOUT);
     let tenant = json!({ "spec": { "owners": ["alice"] } });
     operators[0].put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");
     alice.put(&Urn::in_tenant(Kind::Workspace, "acme", "w"), &json!({})).await.expect("a workspace");

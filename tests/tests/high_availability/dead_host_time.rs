@@ -26,7 +26,7 @@ async fn lowest_value_fences_only_a_dead_host() {
     // A frozen leader closes no session, so this is the election that agents notice last.
     let leader = cluster.leader(&operators).await;
     let fixture = &mut site.scenario.fixture;
-    fixture.operator = operators[leader % 3].clone().patient(WAIT_TIMEOUT);
+    fixture.operator = operators[leader % 3].clone().with_retries(WAIT_TIMEOUT);
     fixture.cluster.running(leader).signal(Signal::STOP);
     site.assert_stays_unfenced(own).await;
     site.scenario.fixture.cluster.running(leader).signal(Signal::CONT);

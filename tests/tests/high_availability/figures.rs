@@ -56,7 +56,7 @@ async fn fail_over_simulated_guests(settings: &[(&'static str, &str)]) {
             .await
             .expect("a fleet")
     };
-    let client = |subject| cluster.client(1, subject).expect("a client").patient(WAIT_TIMEOUT);
+    let client = |subject| cluster.client(1, subject).expect("a client").with_retries(WAIT_TIMEOUT);
     let (operator, alice) = (client("operator"), client("alice"));
     let prepare = async |host: &str| {
         let spec = json!({ "spec": { "zone": "a", "overcommit": { "diskPercent": 10_000 } } });

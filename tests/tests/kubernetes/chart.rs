@@ -120,7 +120,7 @@ impl Writer {
         let token = cluster.run("kubectl exec rempart-0 -- rempart-controller token --cluster-dir /var/lib/rempart/identity --subject operator");
         let authority = fs::read(cluster.dir().join("api.crt")).expect("the certificate");
         let connect = Arc::new(move || {
-            Client::with_authority("https://cloud.example", &token, Some(&authority)).expect("a client")
+            Client::with_ca("https://cloud.example", &token, Some(&authority)).expect("a client")
         });
         let written = Arc::new(AtomicUsize::new(0));
         let (count, client) = (written.clone(), connect.clone());

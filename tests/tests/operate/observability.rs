@@ -130,8 +130,9 @@ async fn request_id_appears_in_all_logs_down_to_libvirt() {
 async fn forwarded_request_id_appears_in_the_leaders_log() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let cluster = Cluster::start(&dir.path().join("c"), 3).await.expect("a cluster");
-    let operators: Vec<_> =
-        (1..=3).map(|id| cluster.client(id, "operator").expect("a client").patient(WAIT_TIMEOUT)).collect();
+    let operators: Vec<_> = (1..=3)
+        .map(|id| cluster.client(id, "operator").expect("a client").with_retries(WAIT_TIMEOUT))
+        .collect();
     let leader = cluster.leader(&operators).await;
     let follower = leader % 3 + 1;
     until_some("its metrics to say that it leads", WAIT_TIMEOUT, || async {

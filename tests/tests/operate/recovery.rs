@@ -31,7 +31,7 @@ async fn operator_fences_recovers_and_removes_a_dead_host() {
     let addresses = cluster.layout.internal_addresses();
     let doomed = SimulatedFleet::start(memory[0].path(), &cluster.layout, 0..1, &addresses, &[]);
     let doomed = doomed.await.expect("a fleet");
-    let client = |subject| cluster.client(1, subject).expect("a client").patient(WAIT_TIMEOUT);
+    let client = |subject| cluster.client(1, subject).expect("a client").with_retries(WAIT_TIMEOUT);
     let tenant = json!({ "spec": { "owners": ["alice"] } });
     client("operator").put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");
     let disk = json!({ "spec": { "sizeGB": 1, "skuRef": "skus/le500" } });

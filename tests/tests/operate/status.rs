@@ -47,7 +47,7 @@ async fn status_shows_failures_and_affected_tenants() {
     let addresses = cluster.layout.internal_addresses();
     let fleet = SimulatedFleet::start(memory.path(), &cluster.layout, 0..2, &addresses, &[]);
     let fleet = fleet.await.expect("a fleet");
-    let client = |subject| cluster.client(1, subject).expect("a client").patient(WAIT_TIMEOUT);
+    let client = |subject| cluster.client(1, subject).expect("a client").with_retries(WAIT_TIMEOUT);
     let (operator, alice) = (client("operator"), client("alice"));
     let tenant = json!({ "spec": { "owners": ["alice"] } });
     operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");

@@ -411,7 +411,7 @@ async fn empty_cluster_is_restored_and_writable_immediately() {
     cluster.layout.bootstrap_with(2);
     cluster.start_controller(2).expect("it starts");
     cluster.ready(2).await.expect("it serves");
-    let operator = client(&cluster, 2, "operator").await.patient(Duration::from_secs(20));
+    let operator = client(&cluster, 2, "operator").await.with_retries(Duration::from_secs(20));
     until_some("it to be open, without a host to wait for", WAIT_TIMEOUT, || async {
         let status = restoration(&operator).await?;
         if status.opened_at.is_some() && status.incarnation == 5 {

@@ -90,7 +90,7 @@ fn terraform_cli(fixture: &Fixture, dir: &Path, volumes: usize) -> TerraformCli 
 
 /// Returns the number of volumes, from the last controller, which stays alive.
 async fn volumes(fixture: &Fixture) -> usize {
-    let alice = fixture.cluster.client(3, "alice").expect("a client").patient(TIMEOUT);
+    let alice = fixture.cluster.client(3, "alice").expect("a client").with_retries(TIMEOUT);
     let all = alice.list_all(&Urn::in_workspace(Kind::BlockStorage, "acme", "many", ""), None).await;
     all.map_or(0, |all| all.len())
 }

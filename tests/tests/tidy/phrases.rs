@@ -1,5 +1,5 @@
-//! Pins text that is an interface: released programs recognise it, or it is stored in the replicated state, whose digest controllers
-//! of different releases compare.
+//! Pins text that is an interface: another program stores or recognises it, or it is in the replicated state, whose digest
+//! controllers of different releases compare.
 
 use crate::Finding;
 use crate::rust;
@@ -8,27 +8,12 @@ use crate::tree::SourceTree;
 /// A phrase, the path prefix of the sources that must produce it, and its reader.
 type PinnedPhrase = (&'static str, &'static str, &'static str);
 
-const CLI: &str = "the released CLI matches it";
-const PROVIDER: &str = "the released Terraform provider matches it";
 const GATEWAY: &str = "the model gateway in released images uses it on its channel to the agent";
 const KUBERNETES: &str = "tenants' Kubernetes clusters, and the resources that belong to them, store it";
 const STORED: &str = "apply stores it, so it can change only with the cluster version";
 
 const PINS: &[PinnedPhrase] = &[
-    ("no such path", "controller/src/http/", CLI),
-    ("needs cluster version", "controller/model/src/", CLI),
-    ("create it before what is in it", "controller/model/src/", CLI),
-    ("is not known here", "controller/model/src/", CLI),
-    ("has no data of its own yet", "controller/", CLI),
-    ("is an empty disk", "controller/", CLI),
-    ("unlock {name} ", "agent/src/report/", CLI),
-    (" is used by ", "controller/model/src/", PROVIDER),
-    (" is attached to ", "controller/model/src/", PROVIDER),
-    (" is in use", "controller/model/src/", PROVIDER),
-    (" overlaps with ", "controller/model/src/", PROVIDER),
-    (" has not released ", "controller/model/src/", PROVIDER),
-    (" is being copied to ", "controller/model/src/", PROVIDER),
-    ("was revoked", "controller/src/", "released agents match it"),
+    ("unlock {name} ", "agent/src/report/", "the CLI finds the volume that lacks its key by it"),
     ("rempart-configure", "agent/src/services.rs", GATEWAY),
     ("document", "agent/src/services.rs", GATEWAY),
     ("return", "agent/src/services.rs", GATEWAY),
@@ -114,7 +99,7 @@ fn check(tree: &SourceTree, pins: &[PinnedPhrase]) -> Vec<Finding> {
 
 #[test]
 fn a_reworded_phrase_is_found() {
-    let pins = [(" is used by ", "model/", PROVIDER)];
+    let pins = [(" is used by ", "model/", STORED)];
     let findings = |path: &str, source: &str| check(&SourceTree::from_files(&[(path, source)]), &pins).len();
     assert_eq!(findings("model/delete.rs", r#"format!("{urn} is used by {user}")"#), 0);
     assert_eq!(findings("model/delete.rs", r#"format!("{urn} is needed by {user}") // is used by one"#), 1);

@@ -8,7 +8,6 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
-use rempart_model::ClusterVersion;
 use rempart_tests::tenant_command;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -25,7 +24,7 @@ fn rempart(fixture: &Fixture, server: &str, line: &str) -> (bool, String) {
     (output.status.success(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
-/// Responds as the next release might: with a later cluster version, new enum values, and tapes, which look like the SSH keys of `server`.
+/// Responds as the next release might: with new enum values, and tapes, which look like the SSH keys of `server`.
 async fn respond_as_later_release(
     server: String,
     request: Request<Incoming>,
@@ -50,8 +49,7 @@ async fn respond_as_later_release(
         let text = String::from_utf8_lossy(&body).replace(r#""urgency":"note""#, r#""urgency":"critical""#);
         body = text.replace(r#""state":"active""#, r#""state":"frozen""#).into();
     }
-    let response = head_of_response.header("rempart-cluster-version", ClusterVersion::NEWEST.0 + 1);
-    Ok(response.header("content-type", "application/json").body(Full::new(body)).expect("a response"))
+    Ok(head_of_response.header("content-type", "application/json").body(Full::new(body)).expect("a response"))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

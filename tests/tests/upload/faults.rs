@@ -57,7 +57,7 @@ async fn check_receiver_crash(fixture: &mut Fixture) {
     .await;
     fixture.cluster.kill(2);
     assert!(sending.await.expect("it ends").is_err(), "nobody answers");
-    let alice = fixture.cluster.client(1, "alice").expect("a client").patient(TIMEOUT);
+    let alice = fixture.cluster.client(1, "alice").expect("a client").with_retries(TIMEOUT);
     let view = alice.get(&urn).await.expect("it exists");
     assert_eq!(view.metadata.resource_version, Some(1), "it was not filled");
     assert!(fixture.files(1).is_empty() && fixture.files(3).is_empty());

@@ -32,7 +32,7 @@ async fn blobs_survive_replacing_the_only_controller() {
     }
     names.sort();
     let client = |fixture: &Fixture, id, subject| {
-        fixture.cluster.client(id, subject).expect("a client").patient(TIMEOUT)
+        fixture.cluster.client(id, subject).expect("a client").with_retries(TIMEOUT)
     };
     let (alice, operator) = (client(&fixture, 1, "alice"), client(&fixture, 1, "operator"));
     // Write enough to compact the log, so that a new controller gets a snapshot, which has no audit trail.

@@ -278,7 +278,7 @@ async fn images_and_empty_workspaces_import_into_another_tenant() {
     let image = lab.alice.get(&Urn::in_tenant(Kind::Image, "next", "gold")).await.expect("it exists");
     assert_eq!((&image.spec["boot"], json!(image.labels)), (&json!("BIOS"), json!({ "os": "ours" })));
     assert!(succeeds(&lab, home, "get volume spare -t next -w w -o json").contains("le5k"));
-    let alice = lab.alice.clone().with_error_codes();
+    let alice = lab.alice.clone();
     let protected = alice.delete(&volume("spare").with_tenant("next")).await.expect_err("it is protected");
     assert_eq!(protected.code(), Some(rempart_api::ErrorCode::Protected));
     assert!(

@@ -96,11 +96,7 @@ export function unreachable(error: unknown): unknown {
   return error instanceof TypeError ? new Problem(0, "unreachable") : error;
 }
 
-/** The cluster version in the latest response that had one, or 0. */
-export let clusterVersion = 0;
-
 async function read<T>(response: Response): Promise<T> {
-  clusterVersion = Number(response.headers.get("rempart-cluster-version")) || clusterVersion;
   const text = await response.text();
   if (response.ok) return (text ? JSON.parse(text) : undefined) as T;
   throw await problemOf(response, text);

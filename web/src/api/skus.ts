@@ -7,5 +7,5 @@ import type { AnySku } from "./resource";
 export const listSkus = <S extends AnySku>(of: Parameters<typeof skusOf>[0], tenant: string) =>
   listFirst<S>(skusOf(of, { tenant }), 10_000);
 
-/** Returns the SKU that the server reports as the default. Before cluster version 4 it reports none, and the first is taken. */
-export const defaultOf = <S extends AnySku>(skus: readonly S[]) => skus.find((sku) => sku.status?.default) ?? skus[0];
+/** Returns the SKU that the server reports as the default. */
+export const defaultOf = <S extends AnySku>(skus: readonly S[]) => skus.find((sku) => sku.status?.default);

@@ -12,14 +12,6 @@ export type Route = readonly [path: string, load: () => Promise<Page>];
 
 const CHANGED = "rempart:moved";
 
-/** Redirects the instance URLs of earlier releases, which may be bookmarked. Call it before the first render. */
-export function redirectLegacyUrl(): void {
-  const path = location.pathname
-    .replace(/^(\/t\/[^/]+\/w\/[^/]+)\/machines(?=\/|$)/, "$1/instances")
-    .replace(/^(\/t\/[^/]+\/w\/[^/]+)\/new-machine(?=\/|$)/, "$1/new-instance");
-  if (path !== location.pathname) history.replaceState(null, "", path + location.search + location.hash);
-}
-
 export function navigate(address: string, { replace = false } = {}): void {
   history[replace ? "replaceState" : "pushState"](null, "", address);
   dispatchEvent(new Event(CHANGED));

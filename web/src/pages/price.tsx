@@ -61,10 +61,10 @@ export function annotatedPrice(sku: Priced, unit: Unit): Price | undefined {
 
 const times = (price: Price | undefined, count: number) => (price && count > 0 ? { ...price, amount: price.amount * count } : undefined);
 
-/** Returns the price of `count` units of a SKU. Before cluster version 6 the server lists no prices, so the annotation is read here. */
+/** Returns the price of `count` units of a SKU. */
 export function priceOf(prices: Prices, sku: Priced, unit: Unit, count = 1): Price | undefined {
-  if (!prices || !sku) return undefined;
-  return times(prices.length ? listedPrice(prices, SKU_ITEMS[unit], sku.metadata.name) : annotatedPrice(sku, unit), count);
+  if (!sku) return undefined;
+  return times(listedPrice(prices, SKU_ITEMS[unit], sku.metadata.name), count);
 }
 
 export const gpuPrice = (prices: Prices, { spec: { gpu } }: Sku) => gpu && times(listedPrice(prices, "gpu", gpu.model), gpu.count);

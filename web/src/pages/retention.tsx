@@ -24,8 +24,7 @@ export async function planRetentionChange({ ref, body }: ResourceWrite, version?
     return plan.changes.some(({ action }) => action === "delete") ? { request, plan } : undefined;
   } catch (error) {
     // The PUT refuses an invalid or outdated document too, with errors that the editor can show at their line.
-    // Before cluster version 4, there are no batches.
-    if (error instanceof Problem && ([400, 412, 422].includes(error.status) || error.code === "cluster-version")) return undefined;
+    if (error instanceof Problem && [400, 412, 422].includes(error.status)) return undefined;
     throw error;
   }
 }

@@ -10,7 +10,6 @@ use serde_json::json;
 use super::write::report;
 use super::{DesiredResource, Document};
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::legacy;
 use crate::plumbing::preflight::NOTHING_CHANGED;
 use crate::plumbing::session::Session;
 use crate::plumbing::workflow::warn;
@@ -106,9 +105,6 @@ fn refusal(
     wanted: &[DesiredResource],
     error: &ClientError,
 ) -> Failure {
-    if error.is_unsupported() {
-        return legacy::unsupported("--atomic");
-    }
     let position = error.problem().and_then(refused_write).filter(|position| *position < wanted.len());
     let subject = position.map_or("the resources", |position| &documents[position].location);
     let failure = Failure::of_call(&format!("apply {subject}"), error);

@@ -103,21 +103,19 @@ fn conflict_reason(existing: &ResourceView, one: &DesiredResource, create_only: 
 }
 
 /// Dry-runs `writes`, and returns the problem for each, or `None` if it would be accepted, with the rest of the report: the
-/// warnings about them all, and their cost. An older server reports nothing.
+/// warnings about them all, and their cost.
 pub(crate) async fn dry_run_problems(
     session: &Session<'_>,
     writes: &[(Urn, Value)],
 ) -> Result<(Vec<Option<Problem>>, DryRunReport)> {
-    let unknown = (vec![None; writes.len()], DryRunReport::default());
     if writes.len() > MAX_WRITES {
         session
             .screen
             .note(&format!("Server-side validation was skipped: it is limited to {MAX_WRITES} resources"));
-        return Ok(unknown);
+        return Ok((vec![None; writes.len()], DryRunReport::default()));
     }
     match session.client.dry_run_report(writes).await {
         Ok(mut report) => Ok((report.answers.drain(..).map(|verdict| verdict.problem).collect(), report)),
-        Err(error) if error.status() == Some(404) => Ok(unknown),
         Err(error) => Err(session.failure("try", &writes[0].0, &error)),
     }
 }

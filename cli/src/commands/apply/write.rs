@@ -12,7 +12,6 @@ use super::DesiredResource;
 use crate::commands::backup_schedule;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output;
-use crate::plumbing::preflight::NOTHING_CHANGED;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 
@@ -63,8 +62,6 @@ pub(super) async fn prepare(
             }
         }
     }
-    let checked = session.client.check_fields(&wanted.urn, &wanted.body).await;
-    checked.map_err(|error| session.failure("write", &wanted.urn, &error).next(NOTHING_CHANGED))?;
     // A file with a version is an edited copy of the resource, so its author has removed what it lacks.
     if let Some(mut copied) = wanted.version.and(wanted.existing.clone()) {
         for map in copied.annotations.iter_mut().chain(&mut copied.extensions) {
@@ -79,7 +76,7 @@ pub(super) async fn prepare(
             "{name} will keep what the file omits: {kept}. To clear a setting, set it to null."
         ));
     }
-    wanted.body = session.client.keeping_omitted(kind, wanted.existing.as_ref(), &wanted.body);
+    wanted.body = settings::keeping_omitted(&wanted.body);
     if kind == Kind::BackupSchedule && wanted.existing.is_some() {
         backup_schedule::list_released(session, &wanted.urn, &wanted.body).await?;
     }

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use rempart_api::workflow::{NETWORK_OWNER_ANNOTATION, OWNER_ANNOTATION};
-use rempart_api::{ErrorCode, Kind, ResourceView, Scope, Urn, settings};
+use rempart_api::{Kind, ResourceView, Scope, Urn, settings};
 use serde_json::{Map, Value, json};
 
 use super::manifest::Manifest;
@@ -73,8 +73,7 @@ pub(super) async fn of_tenant(
     Ok(found)
 }
 
-/// Lists a collection without resources that are being deleted; returns `None` if the caller lacks permission, or if the
-/// server is older than the kind.
+/// Lists a collection without resources that are being deleted; returns `None` if the caller lacks permission.
 pub(super) async fn readable(
     session: &Session<'_>,
     collection: &Urn,
@@ -82,7 +81,6 @@ pub(super) async fn readable(
 ) -> Result<Option<Vec<ResourceView>>> {
     match session.list_at(collection).await {
         Ok(views) => Ok(Some(views.into_iter().filter(|view| view.metadata.deleted_at.is_none()).collect())),
-        Err(failure) if failure.code == Some(ErrorCode::UnknownRoute) => Ok(None),
         Err(failure) if failure.exit == Exit::Refused => {
             manifest.record_missing(
                 format!("{} of {}", plural(collection.kind()), scope_name(collection)),

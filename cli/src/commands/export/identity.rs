@@ -20,11 +20,10 @@ use crate::plumbing::session::full_name;
 const MAX_STORE_BYTES: u64 = 4 << 20;
 
 impl Exporter<'_> {
-    /// Reads the identity of an instance. Returns none, and lists the reason, if the server refuses or is too old.
+    /// Reads the identity of an instance. Returns none, and lists the reason, if the server refuses.
     pub(super) async fn read_identity(&mut self, instance: &Urn) -> Result<Option<GuestIdentity>> {
         let why = match self.session.client.guest_identity(instance).await {
             Ok(identity) => return Ok(Some(identity)),
-            Err(error) if error.status() == Some(404) => "the server is too old to export them",
             Err(error) if error.status() == Some(403) => {
                 "reading them requires permission to restart the instance"
             }

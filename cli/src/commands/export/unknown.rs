@@ -1,6 +1,5 @@
 //! Finds the resources whose kinds a newer server has and this program lacks, so that an export never omits them silently.
 
-use rempart_api::release::known_cluster_version;
 use rempart_api::{Kind, Urn};
 
 use super::manifest::Manifest;
@@ -14,16 +13,10 @@ const ADVICE: &str = "this version of rempart does not know its kind; upgrade re
 pub(super) struct UnknownKinds(Vec<String>);
 
 impl UnknownKinds {
-    /// Compares the server's kinds with this program's. The client must have read a resource, and so know the cluster version.
+    /// Compares the server's kinds with this program's.
     pub(super) async fn fetch(session: &Session<'_>) -> Result<UnknownKinds> {
-        // A later kind has no resources before its cluster version.
-        if session.client.cluster_version() <= Some(known_cluster_version()) {
-            return Ok(UnknownKinds::default());
-        }
         let document = session.client.openapi().await;
-        let document = document.map_err(|error| {
-            Failure::of_call("compare the kinds of the server, which is newer than this program", &error)
-        })?;
+        let document = document.map_err(|error| Failure::of_call("list the kinds of the server", &error))?;
         let items = document["paths"].as_object().into_iter().flatten();
         let writable = items.filter(|(_, item)| item.get("put").is_some());
         let collections = writable.filter_map(|(path, _)| path.strip_suffix("/{name}"));

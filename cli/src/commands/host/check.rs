@@ -102,7 +102,7 @@ fn describe(host: &HostResult) -> String {
         }
         (CheckState::Passed, _) => "passed",
         (CheckState::Failed, _) => "failed",
-        _ => "not checked, because its agent is unreachable or older than release 0.4.0",
+        _ => "not checked, because its agent is unreachable",
     };
     let problems =
         host.network.iter().map(describe_network).chain(host.gpus.iter().filter_map(describe_problem));

@@ -203,6 +203,7 @@ fn state_name(state: DrainItemState) -> &'static str {
         DrainItemState::Waiting => "waiting",
         DrainItemState::Blocked => "blocked",
         DrainItemState::Stopped => "stopped",
+        DrainItemState::Unknown => "unknown",
     }
 }
 
@@ -233,13 +234,14 @@ pub(crate) fn describe_event(DrainEvent { resource, migration, kind, message }: 
         DrainEventKind::ColdFallback => format!("{resource} was shut down for a cold migration: {message}"),
         DrainEventKind::MigrationFailed => format!("Migration {migration} of {resource} failed: {message}"),
         DrainEventKind::GuestLeftOff => format!("{resource} is off after migration {migration}: {message}"),
+        DrainEventKind::Unknown => format!("{resource}: {message}"),
     }))
 }
 
 /// Returns the setbacks of a host's drain.
 pub(crate) fn events(view: &ResourceView) -> Vec<DrainEvent> {
     let events = view.status.as_ref().and_then(|status| status.get("drainEvents"));
-    events.and_then(|events| rempart_api::response::parse(events).ok()).unwrap_or_default()
+    events.and_then(|events| serde_json::from_value(events.clone()).ok()).unwrap_or_default()
 }
 
 /// Waits until the guests that `drain` had shut down run again, after the uncordon. Fails if one of them cannot start.
@@ -281,7 +283,7 @@ pub(super) async fn wait_for_stopped_guests(
 
 /// Returns the drain of a resource, if it is a host that has one.
 pub(crate) fn of(view: &ResourceView) -> Option<DrainStatus> {
-    rempart_api::response::parse(view.status.as_ref()?.get("drain")?).ok()
+    serde_json::from_value(view.status.as_ref()?.get("drain")?.clone()).ok()
 }
 
 fn holds_service(drain: &DrainStatus) -> bool {
@@ -313,6 +315,7 @@ mod tests {
             resource: Urn::in_workspace(Kind::Instance, "acme", "shop", "web").to_string(),
             state,
             message: "there is no\u{1b} other host".to_owned(),
+            message_id: None,
         };
         let mut drain = DrainStatus {
             since: Timestamp::from_unix_ms(0),

@@ -55,7 +55,7 @@ pub(super) async fn recover(session: &Session<'_>, args: &Recover) -> Result<()>
     }
     let Some(failover) = status.failover else {
         return Err(Failure::failed(format!("{host} has no failover status"))
-            .next("Recovery requires a host that has connected before, and cluster version 4"));
+            .next("Recovery requires a host that has connected before"));
     };
     let losses = losses(&failover, now_ms());
     let fence_first = match status.bmc {
@@ -164,7 +164,7 @@ fn losses(failover: &FailoverStatus, now_ms: i64) -> String {
 /// Formats the failover of a resource, line by line; empty unless it is a host that has one.
 pub(crate) fn describe(view: &ResourceView) -> String {
     let field = view.status.as_ref().and_then(|status| status.get("failover"));
-    let Some(failover) = field.and_then(|field| rempart_api::response::parse::<FailoverStatus>(field).ok())
+    let Some(failover) = field.and_then(|field| serde_json::from_value::<FailoverStatus>(field.clone()).ok())
     else {
         return String::new();
     };
@@ -207,6 +207,7 @@ fn summary(failover: &FailoverStatus) -> String {
                 .collect::<Vec<_>>()
                 .join("; ")
         }
+        FenceState::Unknown => "in a state that this version of rempart does not know".to_owned(),
         FenceState::Lifting => {
             format!("the host is back and lifting its fence; stale guests left: {}", failover.evicted)
         }
@@ -215,6 +216,7 @@ fn summary(failover: &FailoverStatus) -> String {
 
 fn hold_reason(hold: FenceHold) -> &'static str {
     match hold {
+        FenceHold::Unknown => "",
         FenceHold::NothingToRestart => ", because none of its instances would be restarted",
         FenceHold::NoOwnAddress => ", because its addresses in Ceph are unknown or shared with another host",
         FenceHold::ManyHostsSilent => ", because many hosts fell silent together",

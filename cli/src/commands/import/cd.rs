@@ -5,7 +5,6 @@ use rempart_api::cd::{self, DRIVES};
 use serde_json::Value;
 
 use super::images::PlannedImage;
-use super::preflight::accepts_extensions;
 use crate::plumbing::failure::Result;
 use crate::plumbing::session::{Session, full_name};
 
@@ -17,7 +16,7 @@ pub(super) enum ImportedCd {
     Lost(String),
 }
 
-/// Empties a drive if its ISO image is neither `planned` nor present, and removes it if the cluster has no CD drives.
+/// Empties a drive if its ISO image is neither `planned` nor present.
 pub(super) async fn fit(
     session: &Session<'_>,
     planned: &[PlannedImage],
@@ -26,12 +25,7 @@ pub(super) async fn fit(
     body: &mut Value,
 ) -> Result<ImportedCd> {
     let Some(value) = body["extensions"][drive].as_str() else { return Ok(ImportedCd::Kept(0)) };
-    let image = cd::image(instance.tenant(), value);
-    if !accepts_extensions(session, instance, ejected(body)).await? {
-        body["extensions"].as_object_mut().and_then(|all| all.remove(drive));
-        return Ok(ImportedCd::Lost("its CD drive, which needs cluster version 6".to_owned()));
-    }
-    let Some(image) = image else { return Ok(ImportedCd::Kept(0)) };
+    let Some(image) = cd::image(instance.tenant(), value) else { return Ok(ImportedCd::Kept(0)) };
     if let Some((content, ..)) = planned.iter().find(|one| one.urn == image).and_then(|one| one.new.as_ref())
     {
         return Ok(ImportedCd::Kept(content.file.virtual_size_bytes.div_ceil(1 << 30)));

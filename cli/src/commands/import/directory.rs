@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rempart_api::hardware::{HardwareProfile, PROFILE, WATCHDOG};
 use rempart_api::portability::MAC_ADDRESS;
 use rempart_api::tenancy::Countable;
 use rempart_api::{Kind, ResourceView, Urn};
@@ -13,7 +12,7 @@ use super::steps::{self, Action, Step};
 use super::volume::{VolumeContent, mark_of};
 use super::{
     Import, UNFINISHED, cd, check_file, check_owned, dangling, firewalls, identity, images, is_unfinished,
-    mark_as_imported, preflight, print_line, remove_protection, routes, set_entry, tenant, within,
+    mark_as_imported, preflight, print_line, routes, set_entry, tenant, within,
 };
 use crate::commands::apply;
 use crate::commands::export::manifest::{Disk, Manifest, TENANT_FILE};
@@ -36,7 +35,6 @@ struct ImportPlan<'a> {
     manifest: &'a Manifest,
     images: &'a [images::PlannedImage],
     catalog: TargetCatalog,
-    keeps_identity: bool,
     /// The NICs that have the MAC address of the export.
     same_macs: BTreeSet<Urn>,
     /// Every resource, and whether it is new.
@@ -70,7 +68,6 @@ pub(super) async fn run(
         manifest,
         images: &images,
         catalog: TargetCatalog::fetch(session).await?,
-        keeps_identity: preflight::keeps_identity(session).await?,
         same_macs: BTreeSet::new(),
         resources: images.iter().map(|image| (image.urn.clone(), image.new.is_some())).collect(),
         needs: Vec::new(),
@@ -194,9 +191,7 @@ impl ImportPlan<'_> {
         let has_mac = |existing: &ResourceView, mac: &str| {
             existing.status.as_ref().is_some_and(|status| status["macAddress"] == mac)
         };
-        if nic.is_some_and(|nic| {
-            existing.map_or(self.keeps_identity, |existing| has_mac(existing, &nic.mac_address))
-        }) {
+        if nic.is_some_and(|nic| existing.is_none_or(|existing| has_mac(existing, &nic.mac_address))) {
             self.same_macs.insert(urn.clone());
         }
         let is_partial =
@@ -221,7 +216,7 @@ impl ImportPlan<'_> {
             self.print_line(&note)?;
         }
         let content = match disk {
-            Some(disk) => Some(self.content(&urn, &mut body, disk).await?),
+            Some(disk) => Some(self.content(&mut body, disk).await?),
             None => None,
         };
         let mut losses = self.keep_identity(from, &urn, &mut body).await?;
@@ -255,15 +250,14 @@ impl ImportPlan<'_> {
     }
 
     /// Verifies the file of a volume, and describes it in the volume's body.
-    async fn content(&self, volume: &Urn, body: &mut Value, disk: &Disk) -> Result<VolumeContent> {
+    async fn content(&self, body: &mut Value, disk: &Disk) -> Result<VolumeContent> {
         let (screen, path) = (self.session.screen, self.import.from.join(&disk.file));
-        self.catalog.check_encrypted_upload(volume, body, self.keeps_identity)?;
         check_file(self.session, self.import, (&disk.file, disk.size_bytes, &disk.sha256), IF_CHANGED)
             .await?;
         let format = path.extension().and_then(|format| format.to_str()).unwrap_or_default();
         let file = SourceFile::of_disk(screen, &path, format)?.prepare(screen).await?;
         let content = VolumeContent { file, sha256: disk.sha256.clone(), uefi: disk.boot != "BIOS" };
-        content.describe(body, self.keeps_identity);
+        content.describe(body);
         Ok(content)
     }
 
@@ -277,14 +271,10 @@ impl ImportPlan<'_> {
     /// Adds the identity of a resource to its body. Returns the parts that are lost.
     async fn keep_identity(&self, from: &str, urn: &Urn, body: &mut Value) -> Result<Vec<String>> {
         let (manifest, mut losses) = (self.manifest, Vec::new());
-        // Deletion protection needs the same cluster version as the identity extensions.
-        if !self.keeps_identity && remove_protection(body) {
-            losses.push("its deletion protection".to_owned());
-        }
         match urn.kind() {
             Kind::BlockStorage => {
                 let serial = manifest.disk(from, urn.name()).map_or("", |disk| &disk.serial);
-                losses.extend(identity::keep_serial(body, serial, self.keeps_identity));
+                losses.extend(identity::keep_serial(body, serial));
                 let disk = manifest.disk(from, urn.name());
                 losses.extend(
                     disk.filter(|disk| disk.lacks_tpm).map(|_| super::tpm::lost("the export has none")),
@@ -295,10 +285,10 @@ impl ImportPlan<'_> {
                         variables = Some(self.checked(file).await?);
                     }
                     let state = self.checked(&files.state).await?;
-                    losses.extend(super::tpm::keep(self.session, body, &state, variables.as_deref()).await?);
+                    losses.extend(super::tpm::keep(body, &state, variables.as_deref())?);
                 }
             }
-            Kind::Nic => match manifest.nics.find(from, urn.name()).filter(|_| self.keeps_identity) {
+            Kind::Nic => match manifest.nics.find(from, urn.name()) {
                 Some(nic) => set_entry(body, "extensions", MAC_ADDRESS, &nic.mac_address),
                 None => losses.push("its MAC address".to_owned()),
             },
@@ -307,25 +297,10 @@ impl ImportPlan<'_> {
                 None => "its address".to_owned(),
             }),
             Kind::Instance => {
-                // The defaults need no extension, which an older cluster would refuse.
-                if let Some(extensions) = body.get_mut("extensions").and_then(Value::as_object_mut) {
-                    let defaults = [(PROFILE, HardwareProfile::default().name()), (WATCHDOG, "off")];
-                    extensions
-                        .retain(|key, value| !defaults.contains(&(key, value.as_str().unwrap_or_default())));
-                }
                 let instance = manifest.instance(from, urn.name());
-                losses.extend(identity::keep_instance_id(
-                    (urn, body),
-                    instance,
-                    &self.same_macs,
-                    self.keeps_identity,
-                ));
+                losses.extend(identity::keep_instance_id((urn, body), instance, &self.same_macs));
                 if let Some(file) = instance.and_then(|instance| instance.uefi_variables.as_ref()) {
-                    losses.extend(identity::keep_uefi_variables(
-                        body,
-                        &self.checked(file).await?,
-                        self.keeps_identity,
-                    )?);
+                    losses.extend(identity::keep_uefi_variables(body, &self.checked(file).await?)?);
                 } else if instance.is_some_and(|instance| instance.boot != "BIOS") {
                     losses.push(identity::lost_uefi_variables("the export has none"));
                 }

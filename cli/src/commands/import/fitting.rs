@@ -7,7 +7,7 @@ use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use crate::commands::export::manifest::StorageClass;
-use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::session::{Session, full_name};
 
 /// The SKUs and zones of the target cloud.
@@ -117,26 +117,6 @@ impl TargetCatalog {
         needs.extend(kind.quota_item().map(|item| (item, 1)));
         needs.push((Countable::Resources, 1));
         needs
-    }
-
-    /// Refuses to upload to an encrypted volume if the server would store the upload in clear.
-    pub(super) fn check_encrypted_upload(
-        &self,
-        volume: &Urn,
-        body: &Value,
-        server_encrypts: bool,
-    ) -> Result<()> {
-        if server_encrypts
-            || !self.sku(Kind::BlockStorage, body).is_some_and(|sku| StorageClass::of(sku).encrypted)
-        {
-            return Ok(());
-        }
-        let text = format!(
-            "{} is encrypted, but this cloud would store its data unencrypted during the import",
-            full_name(volume)
-        );
-        Err(Failure::new(Exit::Refused, text)
-            .next("Nothing was created. Repeat the command when the cloud is at cluster version 4"))
     }
 
     /// Replaces SKUs and zones that do not exist in this cloud, and returns notes about the substitutions.

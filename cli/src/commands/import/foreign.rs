@@ -4,12 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rempart_api::hardware::{HardwareProfile, PROFILE};
 use rempart_api::provider_network::ProviderNetworkOffer;
-use rempart_api::upload::{UPLOAD, UploadState, VolumeUpload};
+use rempart_api::upload::{UploadState, VolumeUpload};
 use rempart_api::{Kind, ResourceView, Urn};
 use rempart_foreign_vm::Guest;
-use serde_json::json;
 
 use super::fitting::TargetCatalog;
 use super::{Import, SOURCE_ANNOTATION, mark_as_imported, preflight, print_line};
@@ -45,12 +43,6 @@ struct Context<'a> {
     options: &'a GuestOptions,
     catalog: TargetCatalog,
     volume_sku: String,
-    /// Whether the cloud is at cluster version 4, and so accepts MAC addresses, disk serials and UEFI variables.
-    keeps_identity: bool,
-    /// Whether it is at version 6, and so accepts hardware profiles, SMBIOS UUIDs and TPMs.
-    has_profiles: bool,
-    /// Whether it accepts uploads that stream into volumes.
-    streams: bool,
     /// The terms of the workspace's networks that are on a provider network, by their names.
     offers: BTreeMap<String, ProviderNetworkOffer>,
 }
@@ -150,9 +142,8 @@ async fn import_guests(
     // A dry run reads the whole backup too, because only its end shows whether it is complete.
     let mut unpacked = BTreeMap::new();
     if let Some(backup) = &source.backup {
-        let devices = instances.iter().flat_map(|instance| instance.backup_devices(backup, import.dry_run));
-        let is_whole = import.dry_run || !context.streams;
-        unpacked = backup.unpack(session.screen, devices.collect::<BTreeSet<_>>(), is_whole).await?;
+        let devices = instances.iter().flat_map(|instance| instance.backup_devices(backup));
+        unpacked = backup.unpack(session.screen, devices.collect::<BTreeSet<_>>(), import.dry_run).await?;
     }
     for instance in &mut instances {
         if firmware::keep(context, instance, &unpacked).await? {
@@ -162,7 +153,7 @@ async fn import_guests(
     for instance in instances {
         result.extend(instance.writes().map(|(urn, _)| (urn.clone(), true)));
         if !import.dry_run {
-            failures.extend(instance.create(context, &mut unpacked).await.err());
+            failures.extend(instance.create(context).await.err());
         }
     }
     let join =
@@ -223,32 +214,18 @@ impl<'a> Context<'a> {
         source: &'a Source,
         options: &'a GuestOptions,
     ) -> Result<Context<'a>> {
-        let probe = session.urn(Kind::Instance, "import-probe")?;
-        let workspace = probe.workspace();
+        let instances = session.urn(Kind::Instance, "any")?;
+        let workspace = instances.workspace();
         if preflight::is_missing(session, &session.urn(Kind::Workspace, workspace)?).await? {
             return Err(Failure::new(Exit::NotFound, format!("workspace {workspace:?} not found"))
                 .next(format!("Create it: rempart create workspace {workspace}")));
         }
-        let spec = json!({ "skuRef": "skus/any", "zone": "any", "bootVolume": { "deviceRef": "block-storages/any" } });
-        let body = json!({ "extensions": { PROFILE: HardwareProfile::default().name() }, "spec": spec });
-        let has_profiles = preflight::accepts_extensions(session, &probe, body).await?;
-        if !has_profiles && options.hardware_profile.is_some() {
-            return Err(Failure::new(Exit::Refused, "--hardware-profile needs cluster version 6")
-                .next("Ask the operator to upgrade all controllers"));
-        }
-        let body = json!({ "extensions": { UPLOAD: "on" }, "spec": { "sizeGB": 1, "skuRef": "skus/any" } });
-        let streams =
-            preflight::accepts_extensions(session, &probe.sibling(Kind::BlockStorage, probe.name()), body)
-                .await?;
         Ok(Context {
             session,
             source,
             options,
             catalog: TargetCatalog::fetch(session).await?,
             volume_sku: launch::storage_sku(session, options.volume_sku.as_deref()).await?,
-            keeps_identity: preflight::keeps_identity(session).await?,
-            has_profiles,
-            streams,
             offers: network::offers(session).await?,
         })
     }

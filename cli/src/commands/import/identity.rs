@@ -22,40 +22,30 @@ use crate::plumbing::session::referred;
 
 /// The size of the variable store of OVMF's 4 MB build, which hosts use.
 const STORE_BYTES: usize = 540_672;
-const OLD_SERVER: &str = "the cloud is below cluster version 4";
 
 /// Keeps the serial of a disk. Returns the loss if that is impossible.
-pub(super) fn keep_serial(volume: &mut Value, serial: &str, keeps_identity: bool) -> Option<String> {
-    let why = match serial {
-        "" => return None,
-        _ if !is_serial(serial) => "serials are 20 hexadecimal digits here",
-        _ if !keeps_identity => OLD_SERVER,
-        _ => {
-            set_entry(volume, "extensions", SERIAL, serial);
-            return None;
-        }
-    };
-    Some(format!("the disk serial {serial:?} ({why}): its name in /dev/disk/by-id changes"))
+pub(super) fn keep_serial(volume: &mut Value, serial: &str) -> Option<String> {
+    if is_serial(serial) {
+        set_entry(volume, "extensions", SERIAL, serial);
+    } else if !serial.is_empty() {
+        let why = "serials are 20 hexadecimal digits here";
+        return Some(format!("the disk serial {serial:?} ({why}): its name in /dev/disk/by-id changes"));
+    }
+    None
 }
 
 /// Keeps the UEFI variable store in a file. Returns the loss if that is impossible.
-pub(super) fn keep_uefi_variables(
-    instance: &mut Value,
-    path: &Path,
-    keeps_identity: bool,
-) -> Result<Option<String>> {
+pub(super) fn keep_uefi_variables(instance: &mut Value, path: &Path) -> Result<Option<String>> {
     let mut store = Vec::new();
     let read =
         std::fs::File::open(path).and_then(|file| file.take(STORE_BYTES as u64 + 1).read_to_end(&mut store));
     read.map_err(|error| Failure::file("read", path, &error))?;
-    Ok(keep_variable_store(instance, &store, keeps_identity))
+    Ok(keep_variable_store(instance, &store))
 }
 
 /// Keeps a UEFI variable store. Returns the loss if that is impossible.
-pub(super) fn keep_variable_store(body: &mut Value, store: &[u8], keeps_identity: bool) -> Option<String> {
-    let why = if !keeps_identity {
-        OLD_SERVER
-    } else if store.len() != STORE_BYTES {
+pub(super) fn keep_variable_store(body: &mut Value, store: &[u8]) -> Option<String> {
+    let why = if store.len() != STORE_BYTES {
         "they are not from OVMF's 4 MB build"
     } else {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
@@ -83,7 +73,6 @@ pub(super) fn keep_instance_id(
     (instance, body): (&Urn, &mut Value),
     exported: Option<&ExportedInstance>,
     same_macs: &BTreeSet<Urn>,
-    keeps_identity: bool,
 ) -> Option<String> {
     let additional = body["spec"]["additionalNicRefs"].as_array().into_iter().flatten();
     let nics = additional
@@ -92,7 +81,6 @@ pub(super) fn keep_instance_id(
     let has_other_mac = nics.into_iter().any(|nic| !same_macs.contains(&nic));
     let why = match exported.and_then(|exported| exported.instance_id.as_ref()) {
         None => "it is not in the export",
-        Some(_) if !keeps_identity => OLD_SERVER,
         Some(_) if has_other_mac => "a NIC has a different MAC address here",
         Some(id) => {
             set_entry(body, "extensions", INSTANCE_ID, id);
@@ -124,15 +112,10 @@ mod tests {
         let old: ExportedInstance = serde_json::from_value(old).unwrap();
         let new = ExportedInstance { instance_id: Some("i-1".to_owned()), ..old.clone() };
         let (same, other) = (BTreeSet::from([instance.sibling(Kind::Nic, "db")]), BTreeSet::new());
-        for (exported, macs, server, is_kept) in [
-            (&new, &same, true, true),
-            (&old, &same, true, false),
-            (&new, &other, true, false),
-            (&new, &same, false, false),
-        ] {
+        for (exported, macs, is_kept) in [(&new, &same, true), (&old, &same, false), (&new, &other, false)] {
             let mut body =
                 json!({ "spec": { "userData": "mkfs", "primaryNicRef": { "resource": "nics/db" } } });
-            let loss = keep_instance_id((&instance, &mut body), Some(exported), macs, server);
+            let loss = keep_instance_id((&instance, &mut body), Some(exported), macs);
             assert_eq!(body["extensions"][INSTANCE_ID] == "i-1", is_kept);
             assert_eq!(body["spec"]["userData"] == "mkfs", is_kept);
             assert_eq!(loss.is_some_and(|loss| loss.contains("user data")), !is_kept);

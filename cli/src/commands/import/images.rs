@@ -30,7 +30,6 @@ pub(super) async fn plan(session: &Session<'_>, import: &Import, image: &Image) 
             .next("Copy the file again, or remove the image from it"));
     }
     let urn = session.urn(Kind::Image, &image.name)?;
-    // The server recognises a staging volume by this suffix, and does not encrypt the upload.
     let staging =
         session.urn(Kind::BlockStorage, &format!("import-{}-upload", volume::mark_of(&image.sha256)))?;
     if session.find(&urn).await?.is_some() {
@@ -48,7 +47,7 @@ pub(super) async fn plan(session: &Session<'_>, import: &Import, image: &Image) 
     let content = VolumeContent { file, sha256: image.sha256.clone(), uefi: true };
     let sku = storage_sku(session, None).await?;
     let mut volume = json!({ "spec": { "skuRef": { "resource": format!("skus/{sku}") } } });
-    content.describe(&mut volume, false);
+    content.describe(&mut volume);
     let parts = image.definition.as_object().into_iter().flatten().filter(|(part, _)| *part != "metadata");
     let mut body: Value = parts.map(|(part, value)| (part.clone(), value.clone())).collect();
     body["spec"]["blockStorageRef"] = json!(Reference::to_urn(&staging));
@@ -62,7 +61,7 @@ pub(super) async fn plan(session: &Session<'_>, import: &Import, image: &Image) 
 
 pub(super) async fn create(session: &Session<'_>, image: &PlannedImage) -> Result<()> {
     if let Some((content, volume, body)) = &image.new {
-        volume::create(session, &image.staging, volume, content).await?;
+        volume::create(session, &image.staging, volume, content, true).await?;
         session.create(&image.urn, body).await?;
         wait::until(session, &image.urn, Goal::Active, WaitOptions { no_wait: false, timeout: None }).await?;
         session.screen.note(&format!("Created {}.", full_name(&image.urn)));

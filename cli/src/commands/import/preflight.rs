@@ -6,9 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::dry_run::MAX_WRITES;
-use rempart_api::portability::SERIAL;
 use rempart_api::tenancy::Countable;
-use rempart_api::{ErrorCode, Kind, Problem, ProblemType, Urn};
+use rempart_api::{Kind, Problem, ProblemType, Urn};
 use serde_json::{Value, json};
 
 use crate::commands::apply;
@@ -28,24 +27,6 @@ const WRITE_OVERHEAD_BYTES: usize = 512;
 const MAX_LISTED: usize = 10;
 
 type Write = (Urn, Value);
-
-/// Returns whether the server accepts the identity extensions and encrypts uploads, as it does from cluster version 4 on.
-pub(super) async fn keeps_identity(session: &Session<'_>) -> Result<bool> {
-    let volume = session.urn(Kind::BlockStorage, "import-probe")?;
-    let body = json!({ "extensions": { SERIAL: "0".repeat(20) }, "spec": { "sizeGB": 1, "skuRef": { "resource": "skus/any" } } });
-    accepts_extensions(session, &volume, body).await
-}
-
-/// Returns whether the server knows all extensions in `body`.
-pub(super) async fn accepts_extensions(session: &Session<'_>, urn: &Urn, body: Value) -> Result<bool> {
-    match session.client.dry_run(&with_workspaces(session, vec![(urn.clone(), body)]).await?).await {
-        Ok(problems) => {
-            Ok(!problems.iter().flatten().any(|problem| problem.code() == Some(ErrorCode::UnknownExtension)))
-        }
-        Err(error) if error.status() == Some(404) => Ok(false),
-        Err(error) => Err(session.failure("try", urn, &error)),
-    }
-}
 
 /// Fails if the server would refuse one of the writes, which are in the order of their dependencies.
 pub(super) async fn check(session: &Session<'_>, writes: Vec<Write>) -> Result<()> {

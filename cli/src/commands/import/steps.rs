@@ -98,7 +98,7 @@ impl Step {
         let Step { urn, body, action } = self;
         let name = full_name(urn);
         match action {
-            Action::Upload(content) => return volume::create(session, urn, body, content).await,
+            Action::Upload(content) => return volume::create(session, urn, body, content, false).await,
             Action::Create if body["annotations"].get(super::UNFINISHED).is_some() => {
                 return session.create(urn, body).await.map(drop);
             }

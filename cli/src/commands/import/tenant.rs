@@ -1,9 +1,9 @@
 //! Plans the import of `tenant.yaml`. Only kinds that the table marks as imported are created; the others control access or limits.
 //!
-//! These resources are shared by all workspaces, so the caller may lack permission for them, and an older server may lack their kind.
+//! These resources are shared by all workspaces, so the caller may lack permission for them.
 //! No other resource refers to them: one that cannot be created is skipped with a note, and the import continues.
 
-use rempart_api::{ErrorCode, Export, Urn};
+use rempart_api::{Export, Urn};
 use serde_json::Value;
 
 use super::{Import, print_line};
@@ -48,11 +48,6 @@ pub(super) async fn plan(session: &Session<'_>, import: &Import) -> Result<Vec<(
 
 /// Returns the reason why the server would refuse to create the resource, if any.
 async fn refusal(session: &Session<'_>, urn: &Urn, body: &Value) -> Result<Option<String>> {
-    // A server that lacks the kind reports its resources as missing, too.
-    let listed = session.client.list(&urn.with_name("")).await;
-    if listed.is_err_and(|error| error.code() == Some(ErrorCode::UnknownRoute)) {
-        return Ok(Some("this server does not support its kind".to_owned()));
-    }
     let problem = apply::dry_run_problems(session, &[(urn.clone(), body.clone())]).await?.0.pop().flatten();
     Ok(problem.map(|problem| problem.detail))
 }

@@ -5,13 +5,11 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use rempart_api::Kind;
-use rempart_api::tpm::{NEW, TPM_STATE};
-use serde_json::{Value, json};
+use rempart_api::tpm::TPM_STATE;
+use serde_json::Value;
 
-use super::{identity, preflight, set_entry};
+use super::{identity, set_entry};
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::session::Session;
 
 /// More than any state file has. The server checks the exact limit.
 pub(super) const MAX_BYTES: u64 = 256 << 10;
@@ -22,21 +20,14 @@ pub(super) fn lost(why: &str) -> String {
 }
 
 /// Adds a TPM state, and the UEFI variables that go with it, to the body of a new volume. Returns the loss if that is impossible.
-pub(super) async fn keep(
-    session: &Session<'_>,
+pub(super) fn keep(
     volume: &mut Value,
     state: &Path,
     uefi_variables: Option<&Path>,
 ) -> Result<Option<String>> {
-    let probe = json!({ "extensions": { TPM_STATE: NEW }, "spec": { "sizeGB": 1, "skuRef": { "resource": "skus/any" } } });
-    if !preflight::accepts_extensions(session, &session.urn(Kind::BlockStorage, "import-probe")?, probe)
-        .await?
-    {
-        return Ok(Some(lost("the cloud is below cluster version 6")));
-    }
     let mut file = Vec::new();
     let read = std::fs::File::open(state).and_then(|opened| opened.take(MAX_BYTES).read_to_end(&mut file));
     read.map_err(|error| Failure::file("read", state, &error))?;
     set_entry(volume, "extensions", TPM_STATE, &STANDARD.encode(file));
-    uefi_variables.map_or(Ok(None), |path| identity::keep_uefi_variables(volume, path, true))
+    uefi_variables.map_or(Ok(None), |path| identity::keep_uefi_variables(volume, path))
 }

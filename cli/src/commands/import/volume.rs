@@ -2,14 +2,14 @@
 //!
 //! The volume is annotated as unfinished until the upload is complete, so a repeated import never takes an empty volume for the disk.
 
+use rempart_api::Urn;
 use rempart_api::portability::FIRMWARE;
-use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
 
-use super::{check_owned, is_unfinished, mark_as_imported, set_entry, unfinished, within};
+use super::{check_owned, is_unfinished, mark_as_imported, set_entry, unfinished};
 use crate::args::WaitOptions;
 use crate::commands::export::BOOT;
-use crate::commands::image::{self, DiskFile, Upload};
+use crate::commands::image::{self, DiskFile};
 use crate::commands::resources::request_deletion;
 use crate::plumbing::failure::Result;
 use crate::plumbing::session::{Session, full_name};
@@ -29,20 +29,18 @@ impl VolumeContent {
     }
 
     /// Adds the size, the firmware and the import's mark to the body of the volume.
-    pub(super) fn describe(&self, body: &mut Value, keeps_identity: bool) {
-        describe(body, self.file.virtual_size_bytes, self.uefi, &self.mark(), keeps_identity);
+    pub(super) fn describe(&self, body: &mut Value) {
+        describe(body, self.file.virtual_size_bytes, self.uefi, &self.mark());
     }
 }
 
 /// Adds a minimum size, the firmware and the import's mark to the body of a volume.
-pub(super) fn describe(body: &mut Value, size_bytes: u64, uefi: bool, mark: &str, keeps_identity: bool) {
+pub(super) fn describe(body: &mut Value, size_bytes: u64, uefi: bool, mark: &str) {
     let least_gb = size_bytes.div_ceil(1 << 30).max(1);
     body["spec"]["sizeGB"] = json!(body["spec"]["sizeGB"].as_u64().unwrap_or(0).max(least_gb));
     let firmware = if uefi { "UEFI" } else { "BIOS" };
     set_entry(body, "annotations", BOOT, firmware);
-    if keeps_identity {
-        set_entry(body, "extensions", FIRMWARE, firmware);
-    }
+    set_entry(body, "extensions", FIRMWARE, firmware);
     mark_as_imported(body, mark);
 }
 
@@ -50,28 +48,24 @@ pub(super) fn mark_of(sha256: &str) -> String {
     sha256.chars().take(24).collect()
 }
 
-/// Creates the volume, or completes it. `body` has been through [`VolumeContent::describe`].
+/// Creates the volume, or completes it. `body` has been through [`VolumeContent::describe`]. The file of an image, which all its
+/// users read, passes through a staging volume unencrypted.
 pub(super) async fn create(
     session: &Session<'_>,
     volume: &Urn,
     body: &Value,
     content: &VolumeContent,
+    is_staging: bool,
 ) -> Result<()> {
-    let is_current_server = body["extensions"][FIRMWARE].is_string();
     let view = match session.find(volume).await? {
         Some(view) => view,
-        None if !is_current_server && !content.uefi => {
-            return create_from_image(session, volume, body, content).await;
-        }
         None => session.create(volume, &unfinished(body)).await?,
     };
     check_owned(volume, &view, &content.mark())?;
     if is_unfinished(&view) {
-        let encrypt =
-            is_current_server && view.status.as_ref().is_some_and(|status| status["encrypted"] == true);
-        let sent =
-            image::upload_disk(session, &content.file, &content.sha256, volume, encrypt.then_some(true))
-                .await;
+        let is_encrypted = view.status.as_ref().is_some_and(|status| status["encrypted"] == true);
+        let encrypt = is_encrypted.then_some(!is_staging);
+        let sent = image::upload_disk(session, &content.file, &content.sha256, volume, encrypt).await;
         sent.map_err(|failure| {
             failure.next(format!("{} is still empty; repeat the command to fill it", full_name(volume)))
         })?;
@@ -81,24 +75,7 @@ pub(super) async fn create(
     Ok(())
 }
 
-/// Before cluster version 4, only an image can declare that a disk boots by BIOS.
-async fn create_from_image(
-    session: &Session<'_>,
-    volume: &Urn,
-    body: &Value,
-    content: &VolumeContent,
-) -> Result<()> {
-    let (session, name) = (&within(session, volume.workspace()), format!("import-{}", content.mark()));
-    let upload = Upload::of_bios_disk(&content.file, &name);
-    image::ensure_image(session, &upload, &image::open(session.screen, &upload)?).await?;
-    let mut body = body.clone();
-    body["spec"]["sourceImageRef"] = json!({ "resource": format!("images/{name}") });
-    session.create(volume, &body).await?;
-    session.screen.note(&format!("Created {}.", full_name(volume)));
-    delete_staging(session, &session.urn(Kind::Image, &name)?).await
-}
-
-/// Deletes a staging image or volume.
+/// Deletes a staging volume.
 pub(super) async fn delete_staging(session: &Session<'_>, urn: &Urn) -> Result<()> {
     if session.find(urn).await?.is_some() {
         request_deletion(session, urn).await?;

@@ -88,7 +88,7 @@ impl Plans {
 async fn dry_run(session: &Session<'_>, urn: &Urn, workflow: &Workflow) -> Result<workflow::Plan> {
     let planned = session.client.workflow(urn, workflow, &Mode::DryRun).await;
     planned.map_err(|error| match error.problem() {
-        Some(problem) if problem.status < 500 && problem.status != 401 && !error.is_unsupported() => {
+        Some(problem) if problem.status < 500 && problem.status != 401 => {
             Failure::usage(format!("{} would be refused: {}", full_name(urn), problem.detail))
         }
         _ => session.failure("plan a change of", urn, &error),

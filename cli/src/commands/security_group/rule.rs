@@ -206,6 +206,7 @@ pub(super) fn shorthand(rule: &EffectiveRule, group: &Urn) -> String {
         PeerScope::Anybody => text,
         PeerScope::Listed => format!("{text}@{}", peers.join(",")),
         PeerScope::Nobody => format!("{text} (matches no peer)"),
+        PeerScope::Unknown => format!("{text} (has peers that this version of rempart does not know)"),
     }
 }
 

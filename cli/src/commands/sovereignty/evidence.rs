@@ -19,7 +19,7 @@ pub(super) struct Evidence {
     /// Storage SKUs, and how they encrypt.
     pub(super) storage: Vec<(String, String)>,
     pub(super) components: Vec<SoftwareComponent>,
-    /// The checkpoint and the stream of the audit trail; `None` before cluster version 6.
+    /// The checkpoint and the stream of the audit trail; `None` if they cannot be read.
     pub(super) audit: Option<TreeStatus>,
 }
 

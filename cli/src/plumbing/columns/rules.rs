@@ -60,6 +60,7 @@ fn describe(rule: &EffectiveRule) -> String {
             PeerScope::Anybody => None,
             PeerScope::Listed => Some(format!("{preposition} {}", listed.join("+"))),
             PeerScope::Nobody => Some(format!("{preposition} nobody")),
+            PeerScope::Unknown => Some(format!("{preposition} unknown peers")),
         },
         rule.rule_ref.as_ref().map(|shared| format!("({})", name(shared))),
     ];

@@ -3,12 +3,9 @@ use rempart_api::ProblemSource;
 
 fn problem(class: ProblemType, status: u16, detail: &str, pointer: &str) -> ClientError {
     ClientError::Problem(Box::new(Problem {
-        class,
-        title: class.title().to_owned(),
-        status,
-        detail: detail.to_owned(),
         instance: "/".to_owned(),
         sources: vec![ProblemSource { pointer: pointer.to_owned(), parameter: String::new() }],
+        ..Problem::new(class, status, detail)
     }))
 }
 

@@ -27,7 +27,7 @@ pub(super) async fn explain(
     else {
         return failure;
     };
-    let resources = problem.resources();
+    let resources = problem.resources.clone();
     let is_creation = matches!(workflow, Workflow::Launch(_) | Workflow::Restore(_))
         && !matches!(workflow, Workflow::Restore(restore) if restore.in_place);
     let unchanged = if is_creation { "Nothing was created" } else { NOTHING_CHANGED };

@@ -38,7 +38,7 @@ impl Tx {
             Phase::Creating | Phase::Updating => step.fails(),
             // An active instance whose guest does not come back is in error; one with an unrelated failure may still be working.
             Phase::Active => step.has_failed(),
-            Phase::Pending | Phase::Deleting | Phase::Error => false,
+            Phase::Pending | Phase::Deleting | Phase::Error | Phase::Unknown => false,
         };
         if fails {
             object.status.enter(Phase::Error, at);

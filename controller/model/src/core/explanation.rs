@@ -122,6 +122,6 @@ pub(crate) fn explain_host_problem(state: &State, host: &str) -> Option<Explanat
                 format!("libvirtd on host {host} has not responded{when}: {}", health.reason),
             ))
         }
-        HostState::Joining | HostState::Cordoned | HostState::Ready => None,
+        HostState::Joining | HostState::Cordoned | HostState::Ready | HostState::Unknown => None,
     }
 }

@@ -2,8 +2,6 @@
 //!
 //! Invariants: ids are never stored, and never affect a comparison; an argument shows nothing that the text does not.
 
-mod ids;
-
 use std::fmt::{self, Display};
 use std::sync::Arc;
 
@@ -11,8 +9,6 @@ use rempart_api::message::MessageArgument::{Message as Nested, Text};
 use rempart_api::message::{MessageId, SEQUENCE};
 #[doc(hidden)]
 pub use rempart_macros::with_arguments;
-
-pub use ids::MessageIds;
 
 /// Creates a [`Message`] from an id, and from a template and arguments as for `format!`. An argument may be a message itself.
 ///

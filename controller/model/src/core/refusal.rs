@@ -68,7 +68,7 @@ mod detail {
 
 /// Reads a code, and drops one that a later release added: codes need no cluster version.
 fn known_code<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<ErrorCode>, D::Error> {
-    Ok(Option::<String>::deserialize(deserializer)?.as_deref().and_then(ErrorCode::from_name))
+    serde_with::As::<serde_with::DefaultOnError>::deserialize(deserializer)
 }
 
 /// Maximum number of field errors in one refusal.

@@ -335,8 +335,3 @@ impl State {
         )).with_code(ErrorCode::ClusterVersion, []))
     }
 }
-
-#[test]
-fn clients_know_the_newest_version() {
-    assert_eq!(rempart_api::release::known_cluster_version(), ClusterVersion::NEWEST.0);
-}

@@ -58,8 +58,8 @@ use crate::core::transition::overdue;
 use crate::core::version::ClusterVersion;
 pub use desired::{DesiredMigration, MigrationOrder};
 pub(crate) use drain::{is_left_by_drain, subjects};
+pub(crate) use drain_status::drain_events;
 pub use drain_status::drain_status;
-pub(crate) use drain_status::{describe_drain, drain_events};
 pub(crate) use due::storable;
 pub use due::{DueMigration, due_migrations};
 pub(crate) use gather::{GatherStep, failed_targets, gather_step};
@@ -145,7 +145,7 @@ impl State {
                 (is_clean && self.guest_outage(detail) != Some(GuestOutage::Starting))
                     .then_some(MigrationStep::Finish)
             }
-            MigrationPhase::Finished => None,
+            MigrationPhase::Finished | MigrationPhase::Unknown => None,
         }
     }
 

@@ -1,12 +1,12 @@
 //! The statuses of the routes in a route table, and of the rules in a security group.
 
 use rempart_api::network::{RouteTableSpec, SecurityGroupSpec};
-use rempart_api::{Kind, Phase, Status, Timestamp};
-use serde_json::Value;
+use rempart_api::{Condition, Kind, Phase, Status, Timestamp};
+use serde_json::{Value, json};
 
 use super::routes::target_of;
 use super::security_groups::MAX_RULES;
-use crate::core::message::{Message, MessageIds};
+use crate::core::message::Message;
 use crate::core::object::Object;
 use crate::core::spec::ReferenceTarget;
 use crate::core::state::State;
@@ -22,11 +22,11 @@ fn held(object: &Object, target: &Object) -> Value {
 }
 
 fn part_since(at: Timestamp, state: Phase, why: Option<(&str, Message)>) -> Value {
-    let mut status = Status::default();
-    status.enter(state, at);
-    let mut ids = MessageIds::default();
-    status.explain(why.map(|(reason, message)| (reason, ids.text(message))));
-    ids.attach(status)
+    let mut condition = Condition::new(state, at);
+    if let Some((reason, message)) = why {
+        condition = condition.because(reason, message.as_str()).with_message_id(message.id());
+    }
+    json!(Status { state, conditions: [condition].into() })
 }
 
 pub(super) fn routes(state: &State, object: &Object, table: &RouteTableSpec) -> Value {

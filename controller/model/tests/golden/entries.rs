@@ -2,7 +2,7 @@
 
 use rempart_api::action::{InstanceAction, Resize};
 use rempart_api::authorization::{Permission, RoleAssignmentSpec, RoleScope, RoleSpec};
-use rempart_api::backup::{BackupBucketSpec, BackupScheduleSpec, BackupSpec, BackupTargetSpec, ScheduleSpec};
+use rempart_api::backup::{BackupBucketSpec, BackupSpec, BackupTargetSpec, ScheduleSpec};
 use rempart_api::catalogue::AddressPoolSpec;
 use rempart_api::compute::{InstanceSkuSpec, InstanceSpec, VolumeBus, VolumeReference};
 use rempart_api::fleet::{
@@ -859,7 +859,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             owners: vec!["alice@example.eu".into()],
             subjects: None,
             suspended: true,
-            quota: Countable::ALL.into_iter().filter(|item| !matches!(item, Countable::Gpus | Countable::LoadBalancers | Countable::NatGateways)).zip(1..).collect(),
+            quota: Countable::all().filter(|item| item.since() == 1).zip(1..).collect(),
         }),
         Spec::from(TenantSpec {
             owners: vec!["alice@example.eu".into()],
@@ -941,7 +941,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             instance_ref: Some(reference("instances/vm")),
             quiesce: true,
         }),
-        Spec::from(ScheduleSpec::from(BackupScheduleSpec {
+        Spec::from(ScheduleSpec {
             every_hours: 1,
             keep: 1,
             block_storage_refs: vec![],
@@ -949,8 +949,8 @@ pub(crate) fn specs() -> Vec<Spec> {
             quiesce: true,
             target: None,
             bucket_ref: Some(reference("backup-buckets/b")),
-        })),
-        Spec::from(ScheduleSpec::from(BackupScheduleSpec {
+         ..ScheduleSpec::default() }),
+        Spec::from(ScheduleSpec {
             every_hours: 24,
             keep: 14,
             block_storage_refs: vec![reference("block-storages/v")],
@@ -958,7 +958,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             instance_refs: Vec::new(),
             quiesce: false,
             bucket_ref: None,
-        })),
+         ..ScheduleSpec::default() }),
         crate::migrations::spec(),
         crate::inference::spec(),
         crate::inference::endpoint_spec(),

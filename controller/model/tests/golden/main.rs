@@ -44,10 +44,10 @@ use uuid::Uuid;
 
 /// Declares the labels of an enumeration's variants: every one has to have a golden file.
 macro_rules! labels {
-    ($function:ident, $all:ident, $enumeration:ident { $($variant:ident => $label:literal),+ $(,)? }) => {
+    ($function:ident, $all:ident, $enumeration:ident { $($variant:ident => $label:literal),+ $(,)? } $(except $unstored:ident)?) => {
         pub(crate) const $all: &[&str] = &[$($label),+];
         pub(crate) fn $function(value: &$enumeration) -> &'static str {
-            match value { $($enumeration::$variant { .. } => $label),+ }
+            match value { $($enumeration::$variant { .. } => $label,)+ $($enumeration::$unstored => panic!("never stored"))? }
         }
     };
 }

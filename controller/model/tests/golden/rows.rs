@@ -73,7 +73,7 @@ labels!(phase_label, PHASES, Phase {
     Updating => "updating",
     Deleting => "deleting",
     Error => "error",
-});
+} except Unknown);
 
 #[test]
 fn golden_rows_round_trip() {

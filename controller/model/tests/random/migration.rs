@@ -99,7 +99,7 @@ pub(crate) fn event(change: &ObjectChange) -> Option<&'static str> {
         (None, _, MigrationCause::Attachment) if names_host => "migration for a new instance",
         (None, _, MigrationCause::Attachment) => "migration for an attachment",
         (None, _, MigrationCause::Resize) => "migration for a resize",
-        (None, _, MigrationCause::Operator) => return None,
+        _ => return None,
     })
 }
 
@@ -167,7 +167,7 @@ impl World {
                 }
                 let host = name_of_host(host);
                 self.host_action(&host, HostAction::Drain(fallback));
-                let preview = rempart_model::preview_drain(&self.log.state, &host, &mut Default::default());
+                let preview = rempart_model::preview_drain(&self.log.state, &host);
                 assert_eq!(preview.is_some(), drain_status(&self.log.state, &host).is_some());
             }
             MigrationOperation::AttachRemote { pick } => self.attach_remote(pick),

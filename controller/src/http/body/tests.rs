@@ -27,7 +27,7 @@ fn samples() -> Vec<(Urn, Value)> {
 }
 
 fn parsed(urn: &Urn, body: &Value) -> Result<Value, Vec<ProblemSource>> {
-    match parse_put(urn, "eu-1", body.to_string().as_bytes(), None) {
+    match parse_put(urn, "eu-1", body.to_string().as_bytes()) {
         Ok((body, _)) => Ok(serde_json::to_value(body).unwrap()),
         Err(ApiError::Malformed(sources, _) | ApiError::Invalid(sources, _)) => Err(sources),
         Err(_) => Err(Vec::new()),
@@ -157,7 +157,7 @@ fn invalid_number_is_refused_with_its_field() {
     let urn = Urn::in_workspace(Kind::BlockStorage, "t1", "w1", "x");
     for text in ["NaN", "Infinity", "-Infinity", "0x10", "1e999", "+1", "01"] {
         let body = format!(r#"{{ "spec": {{ "skuRef": "skus/x", "sizeGB": {text} }} }}"#);
-        let refused = parse_put(&urn, "eu-1", body.as_bytes(), None);
+        let refused = parse_put(&urn, "eu-1", body.as_bytes());
         assert!(matches!(refused, Err(ApiError::BadRequest(_))), "{text}");
     }
 }
@@ -174,7 +174,7 @@ fn decoding_errors_precede_validation_errors() {
         (&gateway, json!({ "metadata": other_name, "spec": { "egressOnly": "x" } }), "/spec/egressOnly"),
         (&gateway, json!({ "metadata": other_name, "extensions": 5 }), "/extensions"),
     ] {
-        match parse_put(urn, "eu-1", body.to_string().as_bytes(), None) {
+        match parse_put(urn, "eu-1", body.to_string().as_bytes()) {
             Err(ApiError::Malformed(sources, _)) => assert_eq!(sources[0].pointer, pointer, "{body}"),
             _ => panic!("{body}: it is not refused as malformed"),
         }

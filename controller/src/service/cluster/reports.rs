@@ -94,7 +94,7 @@ impl Service {
                         .to_owned(),
                 )
             }
-            ReplicaRole::Leader | ReplicaRole::Voter => None,
+            ReplicaRole::Leader | ReplicaRole::Voter | ReplicaRole::Unknown => None,
             ReplicaRole::Joining if own.is_none() => Some(format!(
                 "it to start at {address} with the identity of controller {id} and a release that supports cluster version \
                  {version}; if it runs elsewhere, add it again with the correct address"

@@ -61,9 +61,8 @@ impl ControllerService {
             return Progress::waiting_for(&instance);
         }
         let serial = volume.status.serial.clone();
-        let serial = serial.ok_or_else(|| {
-            Status::failed_precondition("Rempart reports no serial number. The driver needs 0.4.0 or later.")
-        })?;
+        let serial =
+            serial.ok_or_else(|| Status::failed_precondition("Rempart reports no serial number."))?;
         Ok(Progress::Done(Attachment { context: Disk { serial, origin: self.origin(&volume) }.to_context() }))
     }
 

@@ -100,7 +100,7 @@ export const region = {
   virtualisation: "Virtualisation",
   accelerations: { kvm: "KVM", emulation: "Software emulation (slow)" },
   hostLoad: "Measured load",
-  noHostLoad: "No measurements for this period. Agents of release 0.4.0 and earlier do not send any.",
+  noHostLoad: "No measurements for this period.",
   freeDiskSpace: "Free disk space",
   storagePools: "Storage pools",
   tunnelAddress: "Tunnel address",

@@ -108,7 +108,7 @@ export const region: typeof en = {
   virtualisation: "Virtualisation",
   accelerations: { kvm: "KVM", emulation: "Émulation logicielle (lente)" },
   hostLoad: "Charge mesurée",
-  noHostLoad: "Aucune mesure sur cette période. Les agents en version 0.4.0 ou antérieure n’en transmettent pas.",
+  noHostLoad: "Aucune mesure sur cette période.",
   freeDiskSpace: "Espace disque libre",
   storagePools: "Pools de stockage",
   tunnelAddress: "Adresse de tunnel",

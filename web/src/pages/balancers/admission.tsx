@@ -11,9 +11,6 @@ import { Checkbox } from "../../components/field";
 import { Warnings } from "../../components/warnings";
 import { t } from "../../locales/balancers";
 
-/** The first cluster version that accepts `admit`. */
-export const ADMISSION_VERSION = 6;
-
 export const AdmitField = (field: { checked: boolean; onValue: (checked: boolean) => void }) => (
   <Checkbox {...field} label={t.admit} hint={t.admitHint} />
 );

@@ -1,7 +1,6 @@
 // The form for a new load balancer.
 
 import { useState } from "preact/hooks";
-import { clusterVersion } from "../../api/call";
 import { createPermission } from "../../api/dry-run";
 import { collection, type Scope } from "../../api/path";
 import type { ConfigureBalancer } from "../../api/resource";
@@ -13,7 +12,7 @@ import { parseLabels } from "../../components/label-lines";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/balancers";
 import { RemainingQuota } from "../quota";
-import { ADMISSION_VERSION, AdmitField } from "./admission";
+import { AdmitField } from "./admission";
 import { configureCommand } from "./configure";
 import { CheckFields, DEFAULT_CHECK, checkChange } from "./health-check";
 import { MemberSettingsFields, memberSettingsChange, memberSettingsOf } from "./member-settings";
@@ -35,9 +34,7 @@ export function CreateBalancer({ scope, onCreated }: { scope: Scope; onCreated: 
   const [check, setCheck] = useState(DEFAULT_CHECK);
   const [options, setOptions] = useState({ ...NO_OPTIONS, redirectToHttps: true });
   const [settings, setSettings] = useState(memberSettingsOf());
-  const [chosenAdmit, setAdmit] = useState<boolean>();
-  // The default must not get the request refused during an upgrade.
-  const admit = chosenAdmit ?? clusterVersion >= ADMISSION_VERSION;
+  const [admit, setAdmit] = useState(true);
   const modes = ports.map(({ protocol }) => protocol);
   const proxied = proxiedModes(modes, options.proxyProtocol);
   const [hasProxy, hasHttp] = [proxied.includes(true), modes.some(isHttp)];

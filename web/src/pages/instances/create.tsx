@@ -74,7 +74,7 @@ function initialFields(catalogue: Catalogue, tenant: string): LaunchFields {
   const affordable = catalogue.skus.filter((item) => !quotaExceededBy(item, catalogue.usage));
   return {
     ...sourceDefaults("image", catalogue),
-    sku: (defaultOf(affordable) ?? defaultOf(catalogue.skus))?.metadata.name ?? "",
+    sku: (defaultOf(affordable) ?? affordable[0] ?? defaultOf(catalogue.skus))?.metadata.name ?? "",
     zone: "",
     network: DEFAULT_NETWORK,
     group: DEFAULT_NETWORK,

@@ -49,8 +49,6 @@ interface Props {
 
 export function RuleList({ groups, direction, controls }: Props) {
   const rules = groups.flatMap((group) => group.status?.effectiveRules ?? []);
-  // An older controller answers during an upgrade.
-  if (groups.some((group) => !group.status?.effectiveRules)) return <>{t.rulesUnknown}</>;
   if (!rules.some((rule) => rule.direction === direction)) return <>{t.noneSelected}</>;
   return (
     <ul class="plain">

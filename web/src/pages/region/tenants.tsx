@@ -74,7 +74,7 @@ export const quotaOf = (amounts: Record<string, string>) =>
 const amountsOf = ({ quota, extendedQuota }: { quota?: object; extendedQuota?: object }) =>
   Object.fromEntries(Object.entries({ ...quota, ...extendedQuota }).map(([what, amount]) => [what, asText(amount)]));
 
-/** Replaces the limits in a tenant's spec. It adds no empty `extendedQuota`, which older clusters do not know. */
+/** Replaces the limits in a tenant's spec. */
 function withAmounts({ extendedQuota: old, ...spec }: Tenant["spec"] & { extendedQuota?: object }, amounts: Record<string, string>) {
   const limits = Object.entries(quotaOf(amounts));
   const extended = limits.filter(([what]) => QUOTA_ITEMS.some((item) => item.name === what && item.extended));

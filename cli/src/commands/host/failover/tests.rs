@@ -7,6 +7,7 @@ fn item(name: &str, blocked: Option<&str>) -> FailoverItem {
         resource: Urn::in_workspace(Kind::Instance, "acme", "shop", name).to_string(),
         automatic: false,
         blocked: blocked.map(str::to_owned),
+        blocked_id: None,
         local_volumes: Vec::new(),
     }
 }

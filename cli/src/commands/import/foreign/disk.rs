@@ -1,4 +1,4 @@
-//! The file of a foreign disk: finds its chunks and its format, and opens it for streaming, or converts it for an older server.
+//! The file of a foreign disk: finds its chunks and its format, and opens it for streaming, or converts it for an upload.
 //!
 //! Invariant: the content of a disk that is declared raw never decides how it is read, because its guest has written that content.
 

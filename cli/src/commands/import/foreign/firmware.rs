@@ -41,7 +41,7 @@ pub(super) async fn keep(
             if !instance.profile.is_windows() {
                 delete_platform_key(&mut store);
             }
-            identity::keep_variable_store(body, &store, context.keeps_identity)
+            identity::keep_variable_store(body, &store)
         }
         Err(failure) => Some(identity::lost_uefi_variables(&failure.text)),
     };

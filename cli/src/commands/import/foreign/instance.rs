@@ -5,10 +5,10 @@ use rempart_api::{Kind, Reference, ResourceView, Urn};
 use rempart_foreign_vm::Guest;
 use serde_json::{Value, json};
 
-use super::backup::{Backup, Unpacked};
+use super::backup::Backup;
 use super::disk::MAX_STATE_BYTES;
 use super::network::{self, MAX_NICS, PlannedNic};
-use super::volumes::{self, Origin, PlannedVolume};
+use super::volumes::{self, PlannedVolume};
 use super::{Context, firmware, hardware, volumes_of};
 use crate::args::WaitOptions;
 use crate::commands::export::BOOT;
@@ -41,9 +41,7 @@ impl PlannedInstance {
         guest: Guest,
         obstacles: &mut Vec<String>,
     ) -> Result<PlannedInstance> {
-        let closest =
-            if context.has_profiles { hardware::closest_profile(&guest) } else { HardwareProfile::default() };
-        let profile = context.options.hardware_profile.unwrap_or(closest);
+        let profile = context.options.hardware_profile.unwrap_or_else(|| hardware::closest_profile(&guest));
         let nics = guest
             .nics
             .iter()
@@ -91,10 +89,6 @@ impl PlannedInstance {
         if let Some((vcpus, memory_gb)) = offered {
             context.print(&format!("- the {vcpus} CPUs and {memory_gb} GB of that SKU instead"))?;
         }
-        if !context.has_profiles {
-            return Ok(());
-        }
-        // Hosts with older agents accept an instance only without these extensions.
         if self.profile != HardwareProfile::default() {
             set_entry(&mut self.body, "extensions", PROFILE, self.profile.name());
         }
@@ -127,16 +121,7 @@ impl PlannedInstance {
             let (label, bus) = (&disk.label, hardware::bus(self.profile, position).name());
             match PlannedVolume::new(context, &self.urn, &self.guest, position, &self.volumes).await {
                 Ok(mut volume) => {
-                    context.catalog.check_encrypted_upload(
-                        &volume.urn,
-                        &volume.body,
-                        context.keeps_identity,
-                    )?;
-                    losses.extend(identity::keep_serial(
-                        &mut volume.body,
-                        &disk.serial,
-                        context.keeps_identity,
-                    ));
+                    losses.extend(identity::keep_serial(&mut volume.body, &disk.serial));
                     context.print(&volume.describe(bus))?;
                     self.volumes.push(volume);
                 }
@@ -183,11 +168,8 @@ impl PlannedInstance {
                     .to_owned(),
             );
         }
-        if !context.keeps_identity && nics.iter().any(|nic| nic.mac.is_some()) {
-            losses.push("its MAC addresses: the cloud is below cluster version 4".to_owned());
-        }
-        let is_uuid_kept = context.has_profiles && self.guest.smbios_uuid.is_some();
-        let identity = if is_uuid_kept { "its instance-id" } else { "its UUID and instance-id" };
+        let identity =
+            if self.guest.smbios_uuid.is_some() { "its instance-id" } else { "its UUID and instance-id" };
         losses.push(format!(
             "{identity}: cloud-init, if installed, creates new SSH host keys and may set the hostname"
         ));
@@ -199,22 +181,11 @@ impl PlannedInstance {
         self.volumes.iter().map(|volume| (&volume.urn, &volume.body)).chain([(&self.urn, &self.body)])
     }
 
-    /// Returns the devices that must be unpacked from the backup. A dry run needs only the state of the firmware.
-    pub(super) fn backup_devices(&self, backup: &Backup, is_dry_run: bool) -> Vec<u8> {
-        let states = self
-            .guest
-            .uefi_variables
-            .iter()
-            .chain(&self.guest.tpm_state)
-            .filter_map(|file| backup.device(file));
-        let mut ids: Vec<u8> =
-            states.filter(|(_, size_bytes)| *size_bytes <= MAX_STATE_BYTES).map(|(id, _)| id).collect();
-        for volume in self.volumes.iter().filter(|volume| !is_dry_run && !volume.is_streamed) {
-            if let Origin::Backup(id) = volume.origin {
-                ids.push(id);
-            }
-        }
-        ids
+    /// Returns the devices that must be unpacked from the backup: those with the state of the firmware.
+    pub(super) fn backup_devices(&self, backup: &Backup) -> Vec<u8> {
+        let files = self.guest.uefi_variables.iter().chain(&self.guest.tpm_state);
+        let states = files.filter_map(|file| backup.device(file));
+        states.filter(|(_, size_bytes)| *size_bytes <= MAX_STATE_BYTES).map(|(id, _)| id).collect()
     }
 
     /// Refuses to resume an import with options that contradict what it has created.
@@ -267,12 +238,12 @@ impl PlannedInstance {
         Ok(comparisons.into_iter().find_map(|(is_same, difference)| (!is_same).then_some(difference)))
     }
 
-    pub(super) async fn create(mut self, context: &Context<'_>, unpacked: &mut Unpacked) -> Result<()> {
+    pub(super) async fn create(mut self, context: &Context<'_>) -> Result<()> {
         let mark = context.source.mark_of(&self.guest);
         // The NICs come before the slow uploads, because they may be refused.
         network::create(context, &mut self).await?;
         for volume in &mut self.volumes {
-            volume.create(context, &self.guest, unpacked).await?;
+            volume.create(context, &self.guest).await?;
         }
         let streamed: Vec<_> = self.volumes.iter().filter(|volume| volume.is_streamed).collect();
         if streamed.is_empty() {

@@ -1,10 +1,12 @@
 //! The NICs of a foreign guest, which keep their order and their MAC addresses.
 
+mod defaults;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::portability::MAC_ADDRESS;
 use rempart_api::provider_network::ProviderNetworkOffer;
-use rempart_api::workflow::{DEFAULT_NETWORK, NetworkOptions};
+use rempart_api::workflow::DEFAULT_NETWORK;
 use rempart_api::{Kind, Reference, Urn};
 use rempart_foreign_vm::{Guest, Nic};
 use serde_json::{Value, json};
@@ -13,7 +15,6 @@ use super::Context;
 use super::instance::PlannedInstance;
 use crate::commands::import::{preflight, set_entry};
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::legacy;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name, referred};
 
@@ -50,7 +51,7 @@ impl PlannedNic {
         PlannedNic {
             urn: instance.sibling(Kind::Nic, &name),
             network: instance.sibling(Kind::Network, network.unwrap_or(DEFAULT_NETWORK)),
-            nic: Nic { mac: nic.mac.clone().filter(|_| context.keeps_identity), ..nic.clone() },
+            nic: nic.clone(),
             addresses: context.options.addresses_of(guest, nic),
         }
     }
@@ -78,7 +79,7 @@ impl PlannedNic {
         if !self.addresses.is_empty() {
             spec["addresses"] = json!(self.addresses);
         }
-        let mut body = legacy::owned_by(instance.name(), spec);
+        let mut body = defaults::owned_by(instance.name(), &spec);
         self.nic.mac.iter().for_each(|mac| set_entry(&mut body, "extensions", MAC_ADDRESS, mac));
         body
     }
@@ -168,7 +169,7 @@ pub(super) async fn check(context: &Context<'_>, instances: &mut [PlannedInstanc
                 let why = format!("the MAC address {mac} would be twice in {}", full_name(&nic.network));
                 return Err(Failure::new(Exit::Refused, why).next(OTHER_MAC));
             }
-            let subnet = legacy::find_subnet(context.session, &nic.network, context.zone()?).await?;
+            let subnet = defaults::find_subnet(context.session, &nic.network, context.zone()?).await?;
             if let (Some(subnet), false) = (subnet, nic.exists(context).await?) {
                 writes.push((
                     nic.urn.clone(),
@@ -199,10 +200,8 @@ pub(super) async fn create(context: &Context<'_>, instance: &mut PlannedInstance
     let create = async {
         for nic in &instance.nics {
             if !nic.exists(context).await? {
-                let mut options = NetworkOptions::default();
-                options.name = Some(nic.network.name().to_owned());
-                options.security_groups.clone_from(&context.options.security_groups);
-                let spec = legacy::prepare_nic(session, &instance.urn, context.zone()?, &options).await?;
+                let groups = &context.options.security_groups;
+                let spec = defaults::nic_spec(session, &nic.network, context.zone()?, groups).await?;
                 session.create(&nic.urn, &nic.body(&instance.urn, spec)).await?;
                 session.screen.note(&format!("Created {}.", full_name(&nic.urn)));
             }

@@ -9,10 +9,9 @@ use rempart_foreign_vm::{Disk, Guest};
 use serde_json::{Value, json};
 
 use super::Context;
-use super::backup::{BackupDisks, Unpacked};
+use super::backup::BackupDisks;
 use super::disk::DiskData;
 use super::vsphere::RemoteDisk;
-use crate::commands::image::{DiskFile, QemuImage, Segment};
 use crate::commands::import::volume::{self, VolumeContent};
 use crate::commands::import::{check_owned, set_entry, stream};
 use crate::plumbing::failure::{Failure, Result};
@@ -99,13 +98,12 @@ impl PlannedVolume {
             size_bytes.max(disk.capacity_bytes),
             guest.uefi,
             &context.source.mark_of(guest),
-            context.keeps_identity,
         );
         set_entry(&mut body, "annotations", OWNER_ANNOTATION, instance.name());
         let is_streamed = match &origin {
             Origin::Empty => false,
-            Origin::File(data) => context.streams && data.can_stream()?,
-            Origin::Backup(_) | Origin::Server(_) => context.streams,
+            Origin::File(data) => data.can_stream()?,
+            Origin::Backup(_) | Origin::Server(_) => true,
         };
         if is_streamed {
             set_entry(&mut body, "extensions", UPLOAD, "on");
@@ -137,12 +135,7 @@ impl PlannedVolume {
     }
 
     /// Creates the volume, and fills it unless its data is streamed. Accepts the volume of an interrupted import.
-    pub(super) async fn create(
-        &mut self,
-        context: &Context<'_>,
-        guest: &Guest,
-        unpacked: &mut Unpacked,
-    ) -> Result<()> {
+    pub(super) async fn create(&mut self, context: &Context<'_>, guest: &Guest) -> Result<()> {
         let (session, screen, mark) =
             (context.session, context.session.screen, context.source.mark_of(guest));
         let file = match &self.origin {
@@ -150,7 +143,7 @@ impl PlannedVolume {
                 let existing = session.create_or_find(&self.urn, &self.body).await?;
                 return existing.map_or(Ok(()), |existing| check_owned(&self.urn, &existing, &mark));
             }
-            Origin::Empty | Origin::Server(_) => {
+            Origin::Empty | Origin::Backup(_) | Origin::Server(_) => {
                 return match session.create_or_find(&self.urn, &self.body).await? {
                     Some(existing) => check_owned(&self.urn, &existing, &mark),
                     None => {
@@ -160,18 +153,10 @@ impl PlannedVolume {
                 };
             }
             Origin::File(data) => data.prepare(screen, self.disk.capacity_bytes).await?,
-            Origin::Backup(id) => {
-                let raw = unpacked
-                    .remove(id)
-                    .ok_or_else(|| Failure::failed(format!("{} was not unpacked", self.disk.label)))?;
-                let file =
-                    Segment::whole(raw.path()).map_err(|error| Failure::file("read", raw.path(), &error))?;
-                DiskFile::converted(screen, &QemuImage::single(&self.disk.label, "raw", &file)?).await?
-            }
         };
         let content = VolumeContent { sha256: file.digest(screen).await?, file, uefi: guest.uefi };
-        content.describe(&mut self.body, context.keeps_identity);
-        volume::create(session, &self.urn, &self.body, &content).await
+        content.describe(&mut self.body);
+        volume::create(session, &self.urn, &self.body, &content, false).await
     }
 }
 

@@ -125,10 +125,6 @@ async fn list_or_import(
     if !options.all && !options.names_guests() {
         return listing::print(session.screen, &rows).map(|()| None);
     }
-    if !context.streams {
-        return Err(Failure::new(Exit::Refused, "an import from vSphere needs cluster version 6")
-            .next("Ask the operator to upgrade all controllers"));
-    }
     if options.all {
         let mut ready = Vec::new();
         for (row, guest) in rows.iter().zip(guests) {

@@ -256,7 +256,7 @@ fn of_migration(progress: &MigrationProgress) -> Option<CurrentStep> {
         }
         MigrationPhase::Transferring => Step::Transferring,
         MigrationPhase::Confirming | MigrationPhase::CleaningUp => Step::FinishingMigration,
-        MigrationPhase::Finished => return None,
+        MigrationPhase::Finished | MigrationPhase::Unknown => return None,
     };
     Some(CurrentStep { step, since: progress.since })
 }
@@ -275,7 +275,7 @@ fn of_host(state: &State, object: &Object, host: &HostDetail) -> Option<CurrentS
         HostState::Joining => at(Step::IntroducingHost, identity.map(|identity| identity.enrolled_at)),
         HostState::Unreachable => at(Step::HostUnreachable, host.since),
         HostState::NoHypervisor => at(Step::HypervisorAway, host.report.hypervisor.since),
-        HostState::Cordoned | HostState::Ready => None,
+        HostState::Cordoned | HostState::Ready | HostState::Unknown => None,
     }
 }
 

@@ -7,7 +7,7 @@ use rempart_api::failover::{
 };
 
 use super::{Evacuation, PowerOffCause, evacuation_order, has_local_data};
-use crate::core::message::MessageIds;
+use crate::core::message::Message;
 use crate::core::object::{Fence, Object};
 use crate::core::state::State;
 
@@ -15,7 +15,7 @@ use crate::core::state::State;
 const MAX_PLANNED_HOSTS: usize = 10;
 
 /// Returns the failover of a host; `None` unless it is unreachable or fenced.
-pub(crate) fn failover_status(state: &State, host: &str, ids: &mut MessageIds) -> Option<FailoverStatus> {
+pub(crate) fn failover_status(state: &State, host: &str) -> Option<FailoverStatus> {
     let detail = state.host_detail(host)?;
     let fence = detail.fence.as_deref();
     if fence.is_none() && (detail.reachable || !detail.was_seen()) {
@@ -30,9 +30,9 @@ pub(crate) fn failover_status(state: &State, host: &str, ids: &mut MessageIds) -
     let looks_ahead = fence.is_some()
         || state.hosts().filter(|(_, other)| other.was_seen() && !other.reachable).count()
             <= MAX_PLANNED_HOSTS;
-    let mut item = |subject: &Object| {
+    let item = |subject: &Object| {
         let obstacle = looks_ahead.then(|| Evacuation::obstacle(state, host, subject)).flatten();
-        item(state, subject, obstacle.map(|why| ids.text(why.message())))
+        item(state, subject, obstacle.map(|why| why.message()))
     };
     Some(FailoverStatus {
         state: match fence {
@@ -65,7 +65,7 @@ pub(crate) fn failover_status(state: &State, host: &str, ids: &mut MessageIds) -
     })
 }
 
-fn item(state: &State, subject: &Object, blocked: Option<String>) -> FailoverItem {
+fn item(state: &State, subject: &Object, blocked: Option<Message>) -> FailoverItem {
     let local = state
         .volumes_moving_with(subject)
         .into_iter()
@@ -77,7 +77,8 @@ fn item(state: &State, subject: &Object, blocked: Option<String>) -> FailoverIte
     FailoverItem {
         resource: subject.urn.to_string(),
         automatic: state.failover_priority(subject) != FailoverPriority::Off,
-        blocked,
+        blocked_id: blocked.as_ref().and_then(Message::id),
+        blocked: blocked.map(String::from),
         local_volumes: local.map(local_volume).collect(),
     }
 }

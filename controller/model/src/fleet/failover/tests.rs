@@ -127,7 +127,7 @@ impl World {
     }
 
     fn failover(&self, host: &str) -> FailoverStatus {
-        failover_status(&self.state, host, &mut Default::default()).unwrap()
+        failover_status(&self.state, host).unwrap()
     }
 
     fn hold(&self, host: &str, silent: &[&str]) -> Option<FenceHold> {
@@ -161,7 +161,7 @@ fn instance_moves_only_with_a_proof_and_its_host_returns_without_it() {
     world.report_removal("h1", uid, fence.evicted[&uid]);
     world.step("h1", FailoverStep::Lift).unwrap();
     world.step("h1", FailoverStep::Lifted(fence.id)).unwrap();
-    assert_eq!(failover_status(&world.state, "h1", &mut Default::default()), None);
+    assert_eq!(failover_status(&world.state, "h1"), None);
     world.migrate("back", &vm(), json!({})).unwrap();
 }
 

@@ -151,6 +151,6 @@ pub(crate) fn explain(state: &State, object: &Object, host: &HostDetail) -> Opti
             format!("{name} is cordoned: it accepts no new instances, and existing ones are unaffected. Uncordon it to resume placement."
             ).into(),
         ),
-        HostState::Ready => None,
+        HostState::Ready | HostState::Unknown => None,
     }
 }

@@ -3,7 +3,6 @@
 use rempart_api::fleet::{HostSpec, Overcommit};
 
 use crate::core::explanation::{Explanation, FleetCauses};
-use crate::core::message::MessageIds;
 use crate::core::object::{CpuModel, Detail, Object};
 use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{
@@ -66,9 +65,7 @@ impl SpecRules for HostSpec {
     }
 
     fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
-        let mut ids = MessageIds::default();
-        let status = super::status::describe_host(state, object, &mut ids);
-        fields.set_members(ids.attach(status));
+        fields.set_members(super::status::host_status(state, object));
         fields.set_list("drainEvents", drain_events(state, object.urn.name()));
     }
 

@@ -3,19 +3,14 @@
 use rempart_api::fleet::{HostResources, HostStatus};
 
 use crate::core::capacity::HostOffer;
-use crate::core::message::MessageIds;
 use crate::core::object::{Detail, Object};
 use crate::core::state::State;
 use crate::core::state::queries::host_state;
 use crate::fleet::failover::failover_status;
-use crate::fleet::migration::describe_drain;
+use crate::fleet::migration::drain_status;
 
 /// Returns the status of a host; `None` for any other object.
 pub fn host_status(state: &State, object: &Object) -> Option<HostStatus> {
-    describe_host(state, object, &mut MessageIds::default())
-}
-
-pub(super) fn describe_host(state: &State, object: &Object, ids: &mut MessageIds) -> Option<HostStatus> {
     let Detail::Host(host) = &object.detail else { return None };
     let allocated = state.allocated(object.urn.name());
     let offer = HostOffer::of(object);
@@ -40,8 +35,8 @@ pub(super) fn describe_host(state: &State, object: &Object, ids: &mut MessageIds
         volumes: allocated.volumes,
         enrolled_at: host.identity.as_ref().map(|identity| identity.enrolled_at),
         revoked_at: host.identity.as_ref().and_then(|identity| identity.revoked_at),
-        drain: describe_drain(state, object.urn.name(), ids),
-        failover: failover_status(state, object.urn.name(), ids),
+        drain: drain_status(state, object.urn.name()),
+        failover: failover_status(state, object.urn.name()),
         bmc: host.bmc.clone(),
     })
 }

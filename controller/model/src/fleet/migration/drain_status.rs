@@ -7,7 +7,7 @@ use rempart_api::migration::{
 
 use super::drain::{DrainAction, OUTAGE_GRACE_MINUTES, latest_outage, migrations_at_limit, next_action};
 use super::{GuestOutage, subjects};
-use crate::core::message::{Message, MessageIds};
+use crate::core::message::Message;
 use crate::core::object::instance::is_on;
 use crate::core::object::{GuestImpact, MigrationDetail, Object};
 use crate::core::state::State;
@@ -15,10 +15,6 @@ use crate::core::transition::overdue;
 
 /// Returns the progress of a host's drain; `None` unless it is being drained.
 pub fn drain_status(state: &State, host: &str) -> Option<DrainStatus> {
-    describe_drain(state, host, &mut MessageIds::default())
-}
-
-pub(crate) fn describe_drain(state: &State, host: &str, ids: &mut MessageIds) -> Option<DrainStatus> {
     let drain = state.host_detail(host)?.drain.as_deref()?;
     let shutdown = match latest_outage(state) {
         Some((_, host)) => {
@@ -46,7 +42,12 @@ pub(crate) fn describe_drain(state: &State, host: &str, ids: &mut MessageIds) ->
             }
             DrainAction::None(state, message) => (state, message),
         };
-        DrainItem { resource: subject.urn.to_string(), state, message: ids.text(message) }
+        DrainItem {
+            resource: subject.urn.to_string(),
+            state,
+            message_id: message.id(),
+            message: message.into(),
+        }
     };
     let mut remaining: Vec<DrainItem> = subjects(state, host).map(item).collect();
     // Migrations to this host, and those whose copy it still has.
@@ -56,7 +57,12 @@ pub(crate) fn describe_drain(state: &State, host: &str, ids: &mut MessageIds) ->
     });
     remaining.extend(others.map(|(migration, detail)| {
         let (state, message) = progress_of(state, migration);
-        DrainItem { resource: detail.progress.subject.clone(), state, message: ids.text(message) }
+        DrainItem {
+            resource: detail.progress.subject.clone(),
+            state,
+            message_id: message.id(),
+            message: message.into(),
+        }
     }));
     remaining.extend(state.services_held_by(host).map(|service| {
         let (state, message) = match state.can_hand_over(service) {
@@ -69,7 +75,12 @@ pub(crate) fn describe_drain(state: &State, host: &str, ids: &mut MessageIds) ->
                 message!("balancer.drain-blocked", "no other host can receive its traffic"),
             ),
         };
-        DrainItem { resource: service.urn.to_string(), state, message: ids.text(message) }
+        DrainItem {
+            resource: service.urn.to_string(),
+            state,
+            message_id: message.id(),
+            message: message.into(),
+        }
     }));
     Some(DrainStatus {
         since: drain.since,

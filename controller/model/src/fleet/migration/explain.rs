@@ -85,6 +85,7 @@ pub(crate) fn explain(state: &State, detail: &MigrationDetail) -> Option<Explana
         ),
         (MigrationPhase::Finished, Some(MigrationOutcome::Failed)) => ("MigrationFailed", stays()),
         (MigrationPhase::Finished, _) => ("MigrationCancelled", stays()),
+        (MigrationPhase::Unknown, _) => return None,
     };
     Some(Explanation::shared(reason, message))
 }

@@ -202,7 +202,7 @@ pub(super) fn check_controller(facts: &FindingInputs<'_>, replica: &Replica, fin
                     "Replace the files in --http-tls-cert and --http-tls-key, then restart the controller"
                 ),
             ),
-            CertificateUse::Machines => (
+            CertificateUse::Machines | CertificateUse::Unknown => (
                 message!(
                     "health.controller-certificate",
                     "The certificate of controller {id} {expiry} and has not been renewed."

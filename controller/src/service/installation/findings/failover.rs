@@ -80,7 +80,7 @@ fn check_fence(host: &str, failover: &FailoverStatus, findings: &mut Vec<Finding
     let left = failover.remaining.len();
     let blocked = failover.remaining.iter().filter(|item| failover.is_blocked(item)).count();
     let (urgency, symptom, message, next) = match failover.state {
-        FenceState::Unfenced => return,
+        FenceState::Unfenced | FenceState::Unknown => return,
         FenceState::Fencing if failover.powering_off => (
             Urgency::Now,
             "host-fenced",

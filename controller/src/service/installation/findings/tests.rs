@@ -257,6 +257,7 @@ fn overdue_work_is_reported_by_step_unless_the_tenant_must_act() {
 fn drain_needs_an_operator_only_once_it_has_settled_with_running_guests() {
     let finding_for = |settled, running, states: &[DrainItemState]| {
         let item = |state: &DrainItemState| DrainItem {
+            message_id: None,
             resource: "vm".to_owned(),
             state: *state,
             message: String::new(),
@@ -329,6 +330,7 @@ fn unhealthy_ceph_is_reported_with_its_checks() {
 /// Returns an installation whose host `h2` has a failover, with one remaining resource per entry of `blocked`.
 fn with_failover(state: FenceState, hold: Option<FenceHold>, blocked: &[bool]) -> Fixture {
     let item = |is_blocked: &bool| FailoverItem {
+        blocked_id: None,
         resource: "vm".to_owned(),
         automatic: true,
         blocked: is_blocked.then(String::new),

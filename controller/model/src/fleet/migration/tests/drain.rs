@@ -303,7 +303,7 @@ fn preview_counts_the_capacity_that_earlier_moves_take() {
     let other = world.run_on("h1", "other", json!({}));
     world.limit_disk("h2", 1);
     world.drain(DrainFallback::Shutdown);
-    let moves = json!(crate::preview_drain(&world.state, "h1", &mut Default::default()).unwrap().moves);
+    let moves = json!(crate::preview_drain(&world.state, "h1").unwrap().moves);
     assert_eq!(moves[0], json!({"resource": other, "running": true, "action": "live", "target": "h2"}));
     assert!(
         moves[1]["action"] == "shutdown" && moves[1]["reason"].to_string().contains("disk space"),

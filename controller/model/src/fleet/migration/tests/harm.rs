@@ -151,10 +151,7 @@ fn older_agent_gets_no_cold_fallback_to_a_target_that_it_never_reached() {
     let mut world = World::for_migrations();
     world.change_host("h1", |host| host.agent_version = "0.3.0".into());
     world.drain(DrainFallback::Cold);
-    assert!(
-        crate::preview_drain(&world.state, "h1", &mut Default::default()).unwrap().warnings[0]
-            .contains("host h1 is older")
-    );
+    assert!(crate::preview_drain(&world.state, "h1").unwrap().warnings[0].contains("host h1 is older"));
     world.fail_transfers(3);
     assert!(world.left_by_drain().1.contains("upgrade it first"));
     world.migrate("m", &vm(), json!({"cold": true})).unwrap();

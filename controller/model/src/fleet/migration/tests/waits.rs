@@ -85,9 +85,8 @@ fn queued_migration_is_listed_as_waiting_and_fails_once_the_work_stalls() {
     let item = drain_status(&world.state, "h1").unwrap().remaining.remove(0);
     let sent = &world.status(&host("h1"))["drain"]["remaining"][0];
     assert_eq!(sent["messageId"]["id"], "drain.migration-waits");
-    let mut ids = crate::messages::MessageIds::default();
-    let preview = crate::preview_drain(&world.state, "h1", &mut ids);
-    assert_eq!(ids.attach(preview)["moves"][0]["reasonId"]["id"], "migration.preview-waits");
+    let preview = crate::preview_drain(&world.state, "h1");
+    assert_eq!(json!(preview)["moves"][0]["reasonId"]["id"], "migration.preview-waits");
     assert_eq!(item.state, DrainItemState::Waiting);
     assert_eq!(item.message, "migration m waits for the guest to release the detached volume data");
     world.expire(&vm());

@@ -85,7 +85,7 @@ fn the_only_host_of_a_balancer_cannot_be_drained() {
     world.host_action("h2", HostAction::Drain(DrainFallback::default())).unwrap();
     assert_eq!(settle(&mut world), "h2");
     assert!(
-        crate::preview::preview_drain(&world.state, "h2", &mut Default::default())
+        crate::preview::preview_drain(&world.state, "h2")
             .unwrap()
             .warnings
             .concat()

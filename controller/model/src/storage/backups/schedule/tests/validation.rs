@@ -1,13 +1,11 @@
 //! Validation and stored form of a schedule's spec.
 
-use rempart_api::backup::BackupScheduleSpec;
-
 use super::*;
 
 #[test]
 fn released_spec_keeps_its_stored_form() {
     let stored = r#"{"everyHours":6,"keep":2,"quiesce":true,"target":"main"}"#;
-    let spec = ScheduleSpec::from(serde_json::from_str::<BackupScheduleSpec>(stored).unwrap());
+    let spec = serde_json::from_str::<ScheduleSpec>(stored).unwrap();
     assert_eq!(serde_json::to_string(&spec).unwrap(), stored);
     assert!(!spec.uses_calendar());
     assert_eq!(json!(super::spec(json!({}))), json!({ "everyHours": 24, "keep": 14 }));
