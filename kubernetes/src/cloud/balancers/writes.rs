@@ -41,8 +41,13 @@ impl ReconcileRound<'_> {
         existing: Option<&ResourceView>,
     ) -> anyhow::Result<Option<BatchWrite>> {
         if let Some(existing) = existing {
-            let corrected =
-                || self.update(part.kind, &ResourceView { spec: part.spec.clone(), ..existing.clone() });
+            let corrected = || {
+                self.update(
+                    part.kind,
+                    existing,
+                    &ResourceView { spec: part.spec.clone(), ..existing.clone() },
+                )
+            };
             return Ok((!is_same_spec(part.kind, &existing.spec, &part.spec)).then(corrected));
         }
         if self.inventory.get(part.kind, &part.name).is_some_and(|other| other.metadata.deleted_at.is_none())
@@ -78,7 +83,7 @@ impl ReconcileRound<'_> {
             if !is_complete {
                 break;
             }
-            let disowning = vec![self.update(kind, &unmarked(public_ip))];
+            let disowning = vec![self.update(kind, public_ip, &unmarked(public_ip))];
             let is_pinned = pinned.contains(&public_ip.metadata.name.as_str());
             is_complete = match self
                 .send(if is_pinned { disowning.clone() } else { vec![self.deletion((kind, public_ip))] })
@@ -93,12 +98,9 @@ impl ReconcileRound<'_> {
         Ok(is_complete)
     }
 
-    fn update(&self, kind: Kind, changed: &ResourceView) -> BatchWrite {
+    fn update(&self, kind: Kind, existing: &ResourceView, changed: &ResourceView) -> BatchWrite {
         let mut body = changed.to_body();
-        // The server would keep an omitted security group.
-        if kind == Kind::LoadBalancer && changed.spec.get("securityGroupRef").is_none() {
-            body["spec"]["securityGroupRef"] = Value::Null;
-        }
+        rempart_api::safeguards::clear_removed(kind, &existing.to_body(), &mut body);
         let mut write = self.batch_write(kind, &changed.metadata.name);
         write.body = Some(body);
         write.if_unmodified_since = changed.metadata.resource_version;
