@@ -176,6 +176,8 @@ async fn an_older_controller_does_not_vote_until_it_is_upgraded() {
 async fn a_cluster_below_the_served_version_only_manages_its_controllers() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let layout = Layout::new(&dir.path().join("c"), 1).expect("ports");
+    std::fs::create_dir_all(&layout.dir).expect("a directory");
+    layout.init().expect("a cluster directory");
     let limit = (ClusterVersion::OLDEST_SERVED.0 - 1).to_string();
     let environment = vec![("REMPART_CLUSTER_VERSION_LIMIT", limit)];
     let mut cluster = Cluster { layout, controllers: Vec::new(), environment };

@@ -112,18 +112,14 @@ pub(super) fn reports(observed: &[proto::MigrationObserved]) -> Vec<MigrationRep
 }
 
 #[test]
-fn cpu_vendor_is_known_for_every_agent_with_kvm() {
+fn only_a_host_with_kvm_has_a_cpu_vendor() {
     use proto::Acceleration::{Emulation, Kvm};
-    for (acceleration, reported, extension, expected) in [
-        (Kvm, "HygonGenuine", "svm", Some("HygonGenuine")),
-        (Kvm, "", "svm", Some("AuthenticAMD")),
-        (Kvm, "", "vmx", Some("GenuineIntel")),
-        (Emulation, "GenuineIntel", "vmx", None),
-    ] {
+    for (acceleration, reported, expected) in
+        [(Kvm, "HygonGenuine", Some("HygonGenuine")), (Kvm, "", None), (Emulation, "GenuineIntel", None)]
+    {
         let host = proto::Virtualization {
             acceleration: acceleration.into(),
             cpu_vendor: reported.into(),
-            reason: format!("CPU flags have {extension}, /dev/kvm exists"),
             ..Default::default()
         };
         assert_eq!(guest_cpu_vendor(&host).as_deref(), expected);

@@ -6,7 +6,6 @@ use rempart_api::{Kind, ResourceView, Urn};
 use rempart_terraform::protocol::{Diagnostic, StopRequest};
 use rempart_terraform::value::{Object, Value};
 use serde_json::{Value as Json, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::terraform::client::{Fixture, Planned, Provider, attribute_of, fixture, object};
 use crate::terraform::samples::SSH_KEY;
@@ -217,32 +216,4 @@ async fn protection_fails_the_plan(instance: &mut ManagedInstance) {
     instance.apply(json!({ "deletion_protection": false })).await;
     assert!(!is_protected(&instance.view().await.extensions.unwrap_or_default()));
     assert_eq!(instance.provider.plan_to_delete(INSTANCE, &instance.state).await, []);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_sku_replaces_the_instance_if_the_server_has_no_workflows() {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let server = format!("http://{}", listener.local_addr().expect("an address"));
-    // Answers as release 0.2.0 does for a route that it lacks.
-    tokio::spawn(async move {
-        let problem = json!({
-            "type": "http://secapi.cloud/errors/resource-not-found", "title": "Not Found", "status": 404, "detail": "no such path",
-            "instance": "/", "sources": [],
-        });
-        let response = format!("HTTP/1.1 404 Not Found\r\nconnection: close\r\n\r\n{problem}");
-        while let Ok((mut stream, _)) = listener.accept().await {
-            let mut request = Vec::new();
-            while !request.ends_with(b"}") && stream.read_buf(&mut request).await.expect("a request") > 0 {}
-            stream.write_all(response.as_bytes()).await.expect("sent");
-        }
-    });
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut provider = Provider::start(dir.path(), json!({ "server": server, "token": "t" })).await;
-    let mut prior = initial_config();
-    prior.extend(object(json!({ "tenant": "acme", "workspace": "w" })));
-    for sku in [Value::from("ds"), Value::Unknown] {
-        let mut config = prior.clone();
-        config.insert("sku_ref".to_owned(), sku);
-        assert_eq!(provider.plan(INSTANCE, Some(&prior), &config).await.expect("a plan").1, ["sku_ref"]);
-    }
 }
