@@ -218,43 +218,46 @@ fn authorise(
     let first_entry = |arguments: &[&str]| -> Result<Option<AuthEntry>, CephError> {
         Ok(admin.query::<Vec<AuthEntry>>(arguments)?.into_iter().next())
     };
-    let create = || first_entry(&["auth", "get-or-create", &entity, "mon", RBD_PROFILE, "osd", &pool_grant]);
     let existing = match first_entry(&["auth", "get", &entity]) {
         Err(error) if error.is_not_found() => None,
         existing => existing?,
     };
-    let earlier_caps = existing.as_ref().map(|entry| entry.caps.clone());
-    let entry = match existing {
-        None => create()?,
-        Some(entry) if has_key(pools, &entry.key)? => Some(entry),
-        Some(_) => {
-            // An earlier server of this name has that key, and must not share the new one's access.
-            admin.ceph(&["auth", "rm", &entity])?;
-            create()?
-        }
-    };
-    let Some(AuthEntry { key, caps }) = entry else {
-        refuse!("Ceph returned no key for {entity}; check it with: ceph auth get {entity}");
-    };
-    let mut extended = earlier_caps.unwrap_or_else(|| caps.clone());
+    let mut caps = existing.as_ref().map(|entry| entry.caps.clone()).unwrap_or_default();
     let others =
         crate::maintenance::GRANTS.into_iter().chain([crate::revocation::GRANT]).map(|grant| ("mon", grant));
     for (service, grant) in [("mon", RBD_PROFILE), ("mon", crate::blocklist::GRANT), ("osd", &pool_grant)]
         .into_iter()
         .chain(others)
     {
-        let grants = extended.entry(service.to_owned()).or_default();
+        let grants = caps.entry(service.to_owned()).or_default();
         if grants.is_empty() {
             grant.clone_into(grants);
         } else if !grants.split(',').any(|existing| existing.trim() == grant) {
             *grants = format!("{grants}, {grant}");
         }
     }
-    if extended != caps {
-        let mut arguments = vec!["auth", "caps", &entity];
-        arguments.extend(extended.iter().flat_map(|(service, grants)| [service.as_str(), grants]));
-        admin.ceph(&arguments)?;
-    }
+    let with_caps = |command| {
+        let pairs = caps.iter().flat_map(|(service, grants)| [service.as_str(), grants]);
+        Vec::from_iter(["auth", command, &entity].into_iter().chain(pairs))
+    };
+    let entry = match existing {
+        Some(entry) if has_key(pools, &entry.key)? => {
+            if entry.caps != caps {
+                admin.ceph(&with_caps("caps"))?;
+            }
+            Some(entry)
+        }
+        earlier => {
+            // An earlier server of this name has that key, and must not share the new one's access.
+            if earlier.is_some() {
+                admin.ceph(&["auth", "rm", &entity])?;
+            }
+            first_entry(&with_caps("get-or-create"))?
+        }
+    };
+    let Some(AuthEntry { key, .. }) = entry else {
+        refuse!("Ceph returned no key for {entity}; check it with: ceph auth get {entity}");
+    };
     Ok(CephxKey { entity, secret: key })
 }
 
