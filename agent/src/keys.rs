@@ -34,7 +34,7 @@ impl fmt::Debug for VolumeKey {
 impl VolumeKey {
     /// Creates a key from exactly 32 bytes.
     pub fn new(bytes: &[u8]) -> Option<Self> {
-        (bytes.len() == 32).then(|| Self(bytes.iter().map(|byte| format!("{byte:02x}")).collect()))
+        (bytes.len() == 32).then(|| Self(hex::encode(bytes).into()))
     }
 
     /// Creates a key from its [text](VolumeKey::text).

@@ -330,7 +330,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let mut core = tokio::spawn(core.run(stop));
     let dialling = tokio::spawn(session::run(controllers, context));
 
-    systemd::notify("READY=1");
+    systemd::notify(systemd::NotifyState::Ready);
     tokio::select! {
         () = shutdown.to_end() => {}
         ended = &mut core => bail!("the reconciler exited unexpectedly: {ended:?}"),

@@ -68,10 +68,12 @@ pub enum RefreshInterval {
 /// The state of an image's latest download.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-#[allow(missing_docs)]
 pub enum DownloadState {
+    /// The download is in progress.
     Running,
+    /// The file has been stored.
     Succeeded,
+    /// The download has ended without a file.
     Failed,
     /// A value of a later release.
     #[serde(other)]

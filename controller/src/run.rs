@@ -35,7 +35,7 @@ pub async fn run(settings: RunArgs, explicit_settings: toml::Table) -> anyhow::R
     };
     let services = Services::assemble(&settings, &core, authenticator)?;
     let mut serving = RunningController::start(&settings, explicit_settings, core, services, listeners)?;
-    systemd::notify("READY=1");
+    systemd::notify(systemd::NotifyState::Ready);
     let ended = serving.ended(&shutdown).await;
     tracing::info!("stopping");
     serving.stop().await;

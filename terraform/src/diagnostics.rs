@@ -39,11 +39,6 @@ pub fn full_name(urn: &Urn) -> String {
     format!("{} {:?}{within}", urn.kind().info().name.replace('-', " "), urn.name())
 }
 
-/// Encodes bytes as hexadecimal.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// Converts a failed call to diagnostics: one for each field that the server names, or one for the whole resource.
 pub fn from_failure(resource: &Resource, verb: &str, urn: &Urn, failure: &ClientError) -> Vec<Diagnostic> {
     let summary = format!("Cannot {verb} {}", full_name(urn));

@@ -18,8 +18,6 @@ use rempart_api::Urn;
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
-use crate::diagnostics::hex;
-
 const CREATING: &str = "creating";
 const HOLDER: &str = "holder";
 const PLAN: &str = "plan";
@@ -43,7 +41,7 @@ impl Journal {
 
     fn path(&self, key: impl Display, extension: &str) -> PathBuf {
         let digest = Sha256::digest(format!("{}\n{key}", self.state_identity));
-        self.directory.join(hex(&digest[..16])).with_extension(extension)
+        self.directory.join(hex::encode(&digest[..16])).with_extension(extension)
     }
 
     fn write(&self, key: impl Display, extension: &str, text: &str) {

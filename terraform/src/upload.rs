@@ -13,7 +13,7 @@ use rempart_api::{Kind, ProblemType, Reference, ResourceView, Urn};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
-use crate::diagnostics::{at, error, from_failure, full_name, hex};
+use crate::diagnostics::{at, error, from_failure, full_name};
 use crate::kinds::Resource;
 use crate::lifecycle::CREATED_BY;
 use crate::protocol::Diagnostic;
@@ -88,7 +88,7 @@ fn digest(path: &Path) -> io::Result<String> {
     let mut piece = vec![0; 1 << 20];
     loop {
         match file.read(&mut piece)? {
-            0 => return Ok(hex(&digest.finalize())),
+            0 => return Ok(hex::encode(digest.finalize())),
             length => digest.update(&piece[..length]),
         }
     }

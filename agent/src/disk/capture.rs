@@ -133,7 +133,7 @@ fn describe(copy: &Path) -> io::Result<wire::Blob> {
         }
     }
     Ok(wire::Blob {
-        sha256: hasher.finalize().iter().map(|byte| format!("{byte:02x}")).collect(),
+        sha256: hex::encode(hasher.finalize()),
         format: wire::Format::Qcow2.into(),
         size_bytes,
         virtual_size_bytes: header.virtual_size_bytes,

@@ -21,7 +21,7 @@ impl Client {
     /// Deletes an empty bucket of an S3 account.
     pub async fn delete_bucket(&self, account: &Urn, name: &str) -> Result<(), ClientError> {
         // The name must stay one segment of the path.
-        let name: String = name.bytes().map(|byte| format!("%{byte:02X}")).collect();
+        let name = percent_encoding::utf8_percent_encode(name, percent_encoding::NON_ALPHANUMERIC);
         let url = format!("{}{}/{name}", self.base_url(), path(account, "buckets"));
         self.send(Method::DELETE, &url, None, None).await.map(drop)
     }

@@ -49,7 +49,6 @@ use crate::plumbing::screen::Format;
 use crate::plumbing::session::{Session, full_name, referred};
 use crate::plumbing::{argument, output};
 pub(crate) use definitions::{document, named_instance};
-pub(crate) use disk::hex;
 pub(crate) use instance::{BOOT, volumes as instance_volumes};
 use manifest::{Manifest, StorageClass};
 use unknown::UnknownKinds;
@@ -322,7 +321,7 @@ impl Exporter<'_> {
         let new = self.directory.join(".file.new");
         let written = fs::write(&new, &content).and_then(|()| fs::rename(&new, &path));
         written.map_err(|error| Failure::file("write", &path, &error))?;
-        self.manifest.files.insert(file.to_owned(), hex(&Sha256::digest(content)));
+        self.manifest.files.insert(file.to_owned(), hex::encode(Sha256::digest(content)));
         Ok(())
     }
 

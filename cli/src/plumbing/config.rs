@@ -174,7 +174,7 @@ pub(crate) fn read_private(path: &Path, why: &str) -> Result<Option<String>> {
     }
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).map_err(fail)?;
-    input::decode(bytes).map(Some).ok_or_else(|| input::not_text_failure(path))
+    input::decode(&bytes).map(Some).ok_or_else(|| input::not_text_failure(path))
 }
 
 #[cfg(test)]

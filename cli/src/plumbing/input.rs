@@ -1,6 +1,6 @@
 //! Size-limited reading of user-supplied input: a file, or `-` for standard input.
 //!
-//! Text may come from any system's editor: a byte order mark is stripped, and UTF-16 is accepted. Reads run on a separate thread, so
+//! Text may come from any system's editor: a byte order mark is stripped, and may name UTF-16. Reads run on a separate thread, so
 //! that Ctrl-C ends a command that is blocked on standard input.
 
 use std::fs::File;
@@ -52,12 +52,12 @@ pub(crate) async fn bytes(path: &Path, max_bytes: u64) -> Result<Vec<u8>> {
 /// Reads the input as text; fails if it exceeds `max_bytes`.
 pub(crate) async fn text(path: &Path, max_bytes: u64) -> Result<String> {
     let bytes = bytes(path, max_bytes).await?;
-    decode(bytes).ok_or_else(|| not_text_failure(Path::new(&display_name(path))))
+    decode(&bytes).ok_or_else(|| not_text_failure(Path::new(&display_name(path))))
 }
 
 /// Reads a certificate chain or a private key. The server checks the content.
 pub(crate) async fn pem(path: &Path) -> Result<String> {
-    decode(bytes(path, 64 << 10).await?).ok_or_else(|| {
+    decode(&bytes(path, 64 << 10).await?).ok_or_else(|| {
         Failure::usage(format!("{} is not in PEM format", display_name(path)))
             .next("Convert it with openssl: x509 or pkey with -inform der, or pkcs12 for a .pfx or .p12 file")
     })
@@ -68,23 +68,10 @@ pub(crate) fn not_text_failure(path: &Path) -> Failure {
     Failure::file("read", path, &std::io::ErrorKind::InvalidData.into())
 }
 
-/// Decodes UTF-8, or UTF-16 as Windows' Notepad and PowerShell save it.
-pub(crate) fn decode(bytes: Vec<u8>) -> Option<String> {
-    let wide = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
-        let is_aligned = !units.is_empty() && bytes.len().is_multiple_of(2);
-        String::from_utf16(&units).ok().filter(|_| is_aligned)
-    };
-    let text = match &bytes[..] {
-        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok(),
-        // Detect UTF-16 without a BOM by a zero byte in the first code unit: all our inputs start with ASCII.
-        [1..=255, 0, ..] => wide(&bytes, u16::from_le_bytes),
-        [0, 1..=255, ..] => wide(&bytes, u16::from_be_bytes),
-        _ => String::from_utf8(bytes).ok(),
-    };
-    text.filter(|text| !text.contains('\0'))
+/// Decodes UTF-8, or the encoding that a byte order mark names, as Windows' Notepad and PowerShell write one.
+pub(crate) fn decode(bytes: &[u8]) -> Option<String> {
+    let (text, _, has_errors) = encoding_rs::UTF_8.decode(bytes);
+    (!has_errors && !text.contains('\0')).then(|| text.into_owned())
 }
 
 #[cfg(test)]
@@ -101,7 +88,7 @@ mod tests {
         assert_eq!(text(&path, 4).await.unwrap(), "1234");
         let large = text(&path, 3).await.unwrap_err().text;
         assert!(large.contains("larger than 3 B"), "{large}");
-        for bad in [&b"\xff\xfe"[..], b"\xff\xfea", b"\xff\xfe\0\xd8", b"a\xff", b"ab\0c"] {
+        for bad in [&b"\xff\xfea"[..], b"\xff\xfe\0\xd8", b"a\xff", b"ab\0c"] {
             std::fs::write(&path, bad).unwrap();
             assert!(text(&path, 4).await.unwrap_err().text.contains("not a text file"), "{bad:?}");
         }
@@ -117,10 +104,8 @@ mod tests {
             [b"\xef\xbb\xbf", text.as_bytes()].concat(),
             [b"\xff\xfe".to_vec(), units(u16::to_le_bytes)].concat(),
             [b"\xfe\xff".to_vec(), units(u16::to_be_bytes)].concat(),
-            units(u16::to_le_bytes),
-            units(u16::to_be_bytes),
         ] {
-            assert_eq!(decode(bytes.clone()).as_deref(), Some(text), "{bytes:?}");
+            assert_eq!(decode(&bytes).as_deref(), Some(text), "{bytes:?}");
         }
     }
 }

@@ -9,8 +9,7 @@
 //!   { "end": { "resources": .., "audit": .., "usage": .., "sha256": .., "mark": .. } }      the digest of all lines before; who wrote it
 //! ```
 //!
-//! The formats are frozen: a new layout gets a new number in the first line, and the earlier ones stay readable forever. Format 2 is written only
-//! once the cluster is metered, so that the previous release can restore a backup for as long as a rollback is possible.
+//! The formats are frozen: a new layout gets a new number in the first line, and the earlier ones stay readable forever.
 //!
 //! The mark is a MAC made with the root key. Encryption to a public key does not authenticate the author, and a restore trusts the
 //! entire content.
@@ -68,7 +67,7 @@ impl BackupHeader {
     pub(super) fn of(state: &State, controllers: Vec<u64>) -> Option<BackupHeader> {
         let core = state.core();
         Some(BackupHeader {
-            rempart_backup: if core.metered.is_some() { FORMAT } else { 1 },
+            rempart_backup: FORMAT,
             backup_id: Uuid::now_v7(),
             cluster_id: core.cluster_id?,
             region: core.region.to_string(),
@@ -190,7 +189,7 @@ impl<W: Write> BackupWriter<W> {
     pub(super) fn finish(mut self, sealer: &Sealer) -> io::Result<W> {
         let sum = self.hasher.clone().finish();
         let end = BackupTrailer {
-            sha256: hex(sum.as_ref()),
+            sha256: hex::encode(sum.as_ref()),
             mark: STANDARD.encode(sealer.mac(&mac_input(sum.as_ref()))),
             ..self.trailer.clone()
         };
@@ -220,14 +219,6 @@ impl<W: Write> Write for BackupWriter<W> {
 /// Returns the input of the MAC, with a prefix that no other MAC input has.
 fn mac_input(sum: &[u8]) -> Vec<u8> {
     [b"rempart backup 1\n", sum].concat()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }
 
 /// A backup that was read to its end.
@@ -294,7 +285,7 @@ pub(super) fn read(
             }
             BackupLine::End(end) => {
                 let sum = before.finish().as_ref().to_vec();
-                if hex(&sum) != end.sha256 || rows != end.audit || records != end.usage.unwrap_or(0) {
+                if hex::encode(&sum) != end.sha256 || rows != end.audit || records != end.usage.unwrap_or(0) {
                     return Err(invalid_backup("its digest or counts do not match its end record"));
                 }
                 lines.expect_eof()?;

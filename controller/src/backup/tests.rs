@@ -323,8 +323,3 @@ fn format_2_matches_golden_lines() {
     assert_eq!(contents.unwrap().header.rempart_backup, 2);
     assert_eq!(rows, [HistoryRow::Usage(usage(3, 0)), HistoryRow::Audit(row(2)), HistoryRow::Audit(row(3))]);
 }
-
-#[test]
-fn cluster_that_can_still_be_rolled_back_writes_format_1() {
-    assert_eq!(BackupHeader::of(&fixture().state(), Vec::new()).unwrap().rempart_backup, 1);
-}

@@ -243,7 +243,7 @@ fn write(
     if matches!(expected.content, BlobContent::Disk | BlobContent::Model)
         && !expected.name.is_digest(actual.as_ref())
     {
-        let actual: String = actual.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+        let actual: String = hex::encode(actual);
         let why = format!(
             "the {size_bytes} bytes received have the digest {actual}, not the declared one; the file may have been modified or \
              truncated. Run sha256sum FILE to get its current digest"

@@ -128,7 +128,7 @@ impl LuksContainer {
             header.extend([FIRST_SLOT + slot * SLOT_SECTORS, STRIPES].into_iter().flat_map(u32::to_be_bytes));
         }
         let mut stripes = split(master.as_ref());
-        SectorCipher::new(&stretch(hex(&self.volume_key).as_bytes(), &slot_salt))?
+        SectorCipher::new(&stretch(hex::encode(self.volume_key).as_bytes(), &slot_salt))?
             .encrypt(0, &mut stripes)?;
         header.resize(FIRST_SLOT as usize * SECTOR_BYTES, 0);
         header.extend(stripes);
@@ -173,7 +173,7 @@ impl LuksEncryptor {
         self.pending.resize(self.pending.len().next_multiple_of(SECTOR_BYTES), 0);
         self.write(&[], to)?;
         let size_bytes = PAYLOAD_OFFSET + self.sectors * SECTOR_BYTES as u64;
-        let sha256 = hex(self.hasher.finish().as_ref());
+        let sha256 = hex::encode(self.hasher.finish().as_ref());
         Ok((
             self.container,
             BlobSpec { sha256, format: BlobFormat::Raw, size_bytes, virtual_size_bytes: size_bytes },
@@ -197,10 +197,6 @@ fn derive(volume_key: &[u8; 32], sha256: &str, purpose: &str) -> hmac::Tag {
         &hmac::Key::new(hmac::HMAC_SHA256, volume_key),
         format!("upload {sha256} {purpose}").as_bytes(),
     )
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn aes_error(_: Unspecified) -> io::Error {

@@ -15,15 +15,10 @@ pub struct BlobName {
 impl BlobName {
     /// Parses a digest of 64 lower-case hexadecimal digits.
     pub fn new(sha256: &str, format: BlobFormat) -> Option<BlobName> {
-        let digits = sha256.as_bytes();
-        if digits.len() != 64 || digits.iter().any(u8::is_ascii_uppercase) {
+        if sha256.bytes().any(|digit| digit.is_ascii_uppercase()) {
             return None;
         }
-        let mut bytes = [0; 32];
-        for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
-            let digit = |byte: u8| char::from(byte).to_digit(16);
-            *byte = u8::try_from(digit(pair[0])? * 16 + digit(pair[1])?).ok()?;
-        }
+        let bytes = hex::FromHex::from_hex(sha256).ok()?;
         Some(BlobName { sha256: bytes, qcow2: format == BlobFormat::Qcow2 })
     }
 
@@ -44,7 +39,7 @@ impl BlobName {
 
     /// The digest in hexadecimal digits.
     pub fn sha256(self) -> String {
-        self.sha256.iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(self.sha256)
     }
 
     /// Whether `digest` is this one.

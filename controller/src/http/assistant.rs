@@ -260,11 +260,7 @@ fn explanation_of(urn: &Urn) -> String {
 
 /// Percent-encodes everything but letters and digits, for use in a query.
 fn encoded(text: &str) -> String {
-    let byte = |byte: u8| match byte {
-        plain if plain.is_ascii_alphanumeric() => char::from(plain).to_string(),
-        other => format!("%{other:02X}"),
-    };
-    text.bytes().map(byte).collect()
+    percent_encoding::utf8_percent_encode(text, percent_encoding::NON_ALPHANUMERIC).to_string()
 }
 
 /// Formats a resource on one line, without its history or fields that may be long or secret.

@@ -69,7 +69,7 @@ pub(super) async fn read(context: RequestContext, mut request: HttpRequest) -> H
     let part = DiskPart { volume: volume(request.uri().query().unwrap_or_default())?, offset, length };
     let file = context.settings.consoles.disk(caller, &snapshot, part).await?;
     let part = resolve_range(range, file.head.size_bytes)?;
-    let tag: String = file.head.tag.iter().map(|byte| format!("{byte:02x}")).collect();
+    let tag: String = hex::encode(&file.head.tag);
     let answer = head(range.map(|_| &part), file.head.size_bytes, &tag, &file.head.sha256);
     let answer = answer.header("rempart-disk-serial", &file.serial).body(Body::from_stream(file.bytes()));
     answer.map_err(|_| ApiError::internal())

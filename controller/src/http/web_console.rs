@@ -58,10 +58,7 @@ pub(super) async fn serve_index(settings: &HttpSettings, headers: &HeaderMap) ->
             ("/docs", "API"),
         );
     };
-    let tag = digest(&SHA256, &file.bytes).as_ref()[..12]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect::<String>();
+    let tag = hex::encode(&digest(&SHA256, &file.bytes).as_ref()[..12]);
     let tag = format!("\"{tag}\"");
     let same = headers.get(header::IF_NONE_MATCH).is_some_and(|known| known.as_bytes() == tag.as_bytes());
     let fresh = [(header::CACHE_CONTROL, "no-cache".to_owned()), (header::ETAG, tag)];

@@ -44,8 +44,7 @@ fn is_other_algorithm(label: &str) -> bool {
 
 /// Returns the digest that a checksum file gives for the file at `url`, in lower case.
 pub(super) fn find(file: &[u8], url: &Url) -> Option<String> {
-    // Without its zero bytes and its byte order mark, UTF-16 from Windows reads like ASCII.
-    let text = String::from_utf8_lossy(file).replace(['\0', '\u{feff}', '\u{fffd}'], "");
+    let (text, ..) = encoding_rs::UTF_8.decode(file);
     let (mut entries, mut is_in_other_section) = (Vec::new(), false);
     for line in text.split(['\r', '\n']).map(str::trim) {
         match line.strip_prefix('#') {

@@ -1,16 +1,12 @@
 //! The TCP connections that this process has opened, as the kernel lists them.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::{fs, io};
+use std::io;
+use std::net::SocketAddr;
 
-/// A line of the kernel's table: ports and addresses of both ends, a state, and the socket.
-struct SocketEntry {
-    own_port: u16,
-    peer: SocketAddr,
-    is_listening: bool,
-    inode: String,
-}
+use procfs::ProcError;
+use procfs::net::TcpState;
+use procfs::process::{FDTarget, Process};
 
 /// Returns the remote addresses of this process's outbound connections, excluding those on this server.
 pub(super) fn outbound_peers() -> io::Result<BTreeSet<SocketAddr>> {
@@ -19,66 +15,28 @@ pub(super) fn outbound_peers() -> io::Result<BTreeSet<SocketAddr>> {
 }
 
 fn all_outbound_peers() -> io::Result<BTreeSet<SocketAddr>> {
-    let own = own_sockets()?;
-    let mut lines = Vec::new();
-    for table in ["/proc/self/net/tcp", "/proc/self/net/tcp6"] {
-        match fs::read_to_string(table) {
-            Ok(text) => {
-                lines.extend(text.lines().skip(1).filter_map(parse).filter(|line| own.contains(&line.inode)));
-            }
-            // The kernel has no IPv6.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => return Err(error),
-        }
+    let process = Process::myself().map_err(io::Error::other)?;
+    // A descriptor that fails was closed since the listing.
+    let descriptors = process.fd().map_err(io::Error::other)?.flatten();
+    let own: BTreeSet<u64> = descriptors
+        .filter_map(|descriptor| match descriptor.target {
+            FDTarget::Socket(inode) => Some(inode),
+            _ => None,
+        })
+        .collect();
+    let mut sockets = process.tcp().map_err(io::Error::other)?;
+    match process.tcp6() {
+        // The kernel has no IPv6.
+        Err(ProcError::NotFound(_)) => {}
+        table => sockets.extend(table.map_err(io::Error::other)?),
     }
+    sockets.retain(|socket| own.contains(&socket.inode));
     // A connection on a listening port is inbound.
-    let served: BTreeSet<u16> =
-        lines.iter().filter(|line| line.is_listening).map(|line| line.own_port).collect();
-    let opened = lines.into_iter().filter(|line| !line.is_listening && !served.contains(&line.own_port));
-    Ok(opened.map(|line| line.peer).collect())
-}
-
-fn own_sockets() -> io::Result<BTreeSet<String>> {
-    let mut own = BTreeSet::new();
-    for entry in fs::read_dir("/proc/self/fd")? {
-        // The descriptor was closed since the listing.
-        let Ok(target) = fs::read_link(entry?.path()) else { continue };
-        let target = target.to_string_lossy();
-        if let Some(inode) = target.strip_prefix("socket:[").and_then(|rest| rest.strip_suffix(']')) {
-            own.insert(inode.to_owned());
-        }
-    }
-    Ok(own)
-}
-
-/// Columns as in proc_pid_net(5): number, own address, peer's address, state, ..., and the inode as the tenth.
-fn parse(line: &str) -> Option<SocketEntry> {
-    const LISTEN: &str = "0A";
-    let columns: Vec<&str> = line.split_whitespace().collect();
-    Some(SocketEntry {
-        own_port: address(columns.get(1)?)?.port(),
-        peer: address(columns.get(2)?)?,
-        is_listening: *columns.get(3)? == LISTEN,
-        inode: (*columns.get(9)?).to_owned(),
-    })
-}
-
-/// `0100007F:1F90`: words of four bytes in native byte order, then the port.
-fn address(text: &str) -> Option<SocketAddr> {
-    let (ip, port) = text.split_once(':')?;
-    let word = |at: usize| {
-        let digits = ip.get(at * 8..at * 8 + 8)?;
-        u32::from_str_radix(digits, 16).ok().map(u32::to_ne_bytes)
-    };
-    let ip = match ip.len() {
-        8 => IpAddr::V4(Ipv4Addr::from(word(0)?)),
-        32 => {
-            let bytes: Vec<u8> = [word(0)?, word(1)?, word(2)?, word(3)?].concat();
-            IpAddr::V6(Ipv6Addr::from(<[u8; 16]>::try_from(bytes).ok()?)).to_canonical()
-        }
-        _ => return None,
-    };
-    Some(SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?))
+    let listening = sockets.iter().filter(|socket| socket.state == TcpState::Listen);
+    let served: BTreeSet<u16> = listening.map(|socket| socket.local_address.port()).collect();
+    let opened = sockets.iter().filter(|socket| !served.contains(&socket.local_address.port()));
+    let peers = opened.map(|socket| socket.remote_address);
+    Ok(peers.map(|peer| SocketAddr::new(peer.ip().to_canonical(), peer.port())).collect())
 }
 
 #[cfg(test)]

@@ -6,13 +6,13 @@ use std::io;
 use std::str::FromStr;
 
 use aws_lc_rs::agreement::{PrivateKey, X25519};
+use bech32::primitives::decode::{CheckedHrpstring, CheckedHrpstringError};
+use bech32::{Bech32, Hrp};
 
 /// Size of a public or private key.
 pub const KEY_BYTES: usize = 32;
-const PUBLIC: &str = "age";
-const PRIVATE: &str = "age-secret-key-";
-const ALPHABET: &[u8; 32] = b"qpzry9x8gf2tvdw0s3jn54khce6mua7l";
-const CHECKSUM_DIGITS: usize = 6;
+const PUBLIC: Hrp = Hrp::parse_unchecked("age");
+const PRIVATE: Hrp = Hrp::parse_unchecked("age-secret-key-");
 
 /// An error in parsing a key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -28,7 +28,7 @@ impl FromStr for Recipient {
 
     fn from_str(text: &str) -> Result<Self, InvalidKey> {
         let bad = |why: &str| InvalidKey(format!("{text:?} is not an age public key (age1...): {why}"));
-        if text.to_lowercase().starts_with(PRIVATE) {
+        if text.to_lowercase().starts_with(PRIVATE.as_str()) {
             // Do not quote the input, which is a secret.
             return Err(InvalidKey(
                 "this is a private key; specify the matching public key (age1...)".to_owned(),
@@ -140,63 +140,18 @@ pub fn identities(text: &str) -> Result<Vec<Identity>, InvalidKey> {
     if keys.is_empty() { Err(InvalidKey("it contains no private key".to_owned())) } else { Ok(keys) }
 }
 
-/// Computes one step of the Bech32 checksum.
-fn step(checksum: u32, digit: u8) -> u32 {
-    const GENERATOR: [u32; 5] = [0x3b6a_57b2, 0x2650_8e6d, 0x1ea1_19fa, 0x3d42_33dd, 0x2a14_62b3];
-    let top = checksum >> 25;
-    let next = (checksum & 0x01ff_ffff) << 5 ^ u32::from(digit);
-    (0..5).filter(|bit| top >> bit & 1 == 1).fold(next, |sum, bit| sum ^ GENERATOR[bit])
+fn encode(prefix: Hrp, key: &[u8; KEY_BYTES]) -> String {
+    // Encoding fails only for data that is far longer than a key.
+    bech32::encode::<Bech32>(prefix, key).unwrap_or_default()
 }
 
-fn checksum(prefix: &str, digits: impl IntoIterator<Item = u8>) -> u32 {
-    let high = prefix.bytes().map(|byte| byte >> 5);
-    let low = prefix.bytes().map(|byte| byte & 31);
-    high.chain([0]).chain(low).chain(digits).fold(1, step)
-}
-
-/// Regroups digits of `from` bits into digits of `to` bits. Returns `None` if the leftover bits are not valid padding.
-fn regroup(digits: &[u8], from: u32, to: u32, pad: bool) -> Option<Vec<u8>> {
-    let (mut held, mut bits, mut out) = (0_u32, 0, Vec::new());
-    for digit in digits {
-        held = (held << from | u32::from(*digit)) & 0xfff;
-        bits += from;
-        while bits >= to {
-            bits -= to;
-            out.push(u8::try_from(held >> bits & ((1 << to) - 1)).ok()?);
-        }
+fn decode(prefix: Hrp, text: &str) -> Result<[u8; KEY_BYTES], &'static str> {
+    let checked = CheckedHrpstring::new::<Bech32>(text).map_err(|error| match error {
+        CheckedHrpstringError::Checksum(_) => "its checksum is wrong; check that it was copied completely",
+        _ => "it contains an invalid character, or mixes upper and lower case",
+    })?;
+    if checked.hrp() != prefix {
+        return Err("it has the wrong prefix");
     }
-    let rest = held & ((1 << bits) - 1);
-    if pad && bits > 0 {
-        out.push(u8::try_from(rest << (to - bits)).ok()?);
-    } else if !pad && (bits >= from || rest != 0) {
-        return None;
-    }
-    Some(out)
-}
-
-fn encode(prefix: &str, key: &[u8; KEY_BYTES]) -> String {
-    let mut digits = regroup(key, 8, 5, true).unwrap_or_default();
-    let sum = checksum(prefix, digits.iter().copied().chain([0; CHECKSUM_DIGITS])) ^ 1;
-    digits.extend((0..CHECKSUM_DIGITS).rev().map(|at| (sum >> (5 * at) & 31) as u8));
-    let text = digits.iter().map(|digit| char::from(ALPHABET[usize::from(*digit)]));
-    format!("{prefix}1{}", text.collect::<String>())
-}
-
-fn decode(prefix: &str, text: &str) -> Result<[u8; KEY_BYTES], &'static str> {
-    let lower = text.to_lowercase();
-    if text != lower && text != text.to_uppercase() {
-        return Err("it mixes upper and lower case");
-    }
-    let body = lower
-        .strip_prefix(prefix)
-        .and_then(|rest| rest.strip_prefix('1'))
-        .ok_or("it has the wrong prefix")?;
-    let digit = |byte| ALPHABET.iter().position(|known| *known == byte).and_then(|at| u8::try_from(at).ok());
-    let digits: Vec<u8> =
-        body.bytes().map(digit).collect::<Option<_>>().ok_or("it contains an invalid character")?;
-    if digits.len() <= CHECKSUM_DIGITS || checksum(prefix, digits.iter().copied()) != 1 {
-        return Err("its checksum is wrong; check that it was copied completely");
-    }
-    let bytes = regroup(&digits[..digits.len() - CHECKSUM_DIGITS], 5, 8, false);
-    bytes.and_then(|bytes| bytes.try_into().ok()).ok_or("it has the wrong length")
+    Vec::from_iter(checked.byte_iter()).try_into().map_err(|_| "it has the wrong length")
 }

@@ -43,7 +43,7 @@ impl ChunkName {
     /// Formats the name in hexadecimal, as used in paths.
     #[must_use]
     pub fn to_hex(&self) -> String {
-        self.0.iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(self.0)
     }
 
     /// Parses a name in lower-case hexadecimal. Returns `None` for any other text.

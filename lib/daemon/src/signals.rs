@@ -43,7 +43,7 @@ pub fn listen() -> std::io::Result<ShutdownSignal> {
     tokio::spawn(async move {
         next_signal(&mut terminate, &mut interrupt).await;
         sender.send_replace(true);
-        crate::systemd::notify("STOPPING=1");
+        crate::systemd::notify(crate::systemd::NotifyState::Stopping);
         tokio::select! {
             () = next_signal(&mut terminate, &mut interrupt) => {
                 tracing::warn!("second shutdown signal: exiting now; unfinished work resumes at the next start");

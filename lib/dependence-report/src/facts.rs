@@ -7,7 +7,6 @@ use sha2::{Digest as _, Sha256};
 
 use crate::problem::{Problem, Result};
 use crate::read::columns::letters;
-use crate::read::hex;
 
 /// The file that this program was built with.
 pub const BUILT_IN: &str = include_str!("../facts/facts.toml");
@@ -229,7 +228,8 @@ impl Facts {
     }
 
     pub(crate) fn cite(&mut self, name: &str, content: &[u8]) {
-        self.corrections.push(Citation { name: name.to_owned(), sha256: hex(&Sha256::digest(content)) });
+        self.corrections
+            .push(Citation { name: name.to_owned(), sha256: hex::encode(Sha256::digest(content)) });
     }
 
     /// Overrides the bounds of existing terms, or adds terms for classes that have no estimate.
@@ -295,7 +295,7 @@ impl Facts {
 
     /// Returns the SHA-256 of the serialised facts.
     pub fn digest(&self) -> String {
-        hex(&Sha256::digest(serde_json::to_vec(self).unwrap_or_default()))
+        hex::encode(Sha256::digest(serde_json::to_vec(self).unwrap_or_default()))
     }
 
     /// Returns the provider of a name under the first method. Frozen: `verify` recomputes released reports with it.

@@ -3,7 +3,13 @@
 //! A date with slashes is ambiguous. The other dates in its file settle the order; failing that, billing periods are assumed to
 //! begin on the first of a month.
 
+use jiff::SignedDuration;
+use jiff::civil::{Date, date};
+use jiff::tz::Offset;
 use serde::{Deserialize, Serialize};
+
+const UNIX_EPOCH: Date = date(1970, 1, 1);
+const SPREADSHEET_EPOCH: Date = date(1899, 12, 30);
 
 /// The order of day and month in numeric dates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,35 +144,27 @@ fn of_two(one: u32, other: u32) -> Option<u32> {
 
 /// Returns today's date in UTC.
 pub(crate) fn today() -> String {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    date_of_unix(i64::try_from(now.as_secs() / 86_400).unwrap_or(0))
+    Offset::UTC.to_datetime(jiff::Timestamp::now()).date().to_string()
 }
 
 /// Returns the date of a day, counted from the beginning of 1970.
 pub(crate) fn date_of_unix(days: i64) -> String {
-    let days = u32::try_from(days + 25_569).unwrap_or(0).max(31);
-    let (year, month) = of_days(days);
-    let day = (0..31).take_while(|back| of_days(days - back) == (year, month)).count();
-    format!("{year}-{month:02}-{day:02}")
+    days_after(UNIX_EPOCH, days).to_string()
 }
 
 /// Returns the month of a day, counted from the beginning of 1970.
 pub(crate) fn of_unix(days: i64) -> String {
-    let (year, month) = of_days(u32::try_from(days + 25_569).unwrap_or(0));
-    format!("{year}-{month:02}")
+    days_after(UNIX_EPOCH, days).strftime("%Y-%m").to_string()
 }
 
 /// Returns the year and month of a spreadsheet serial date.
 fn of_days(days: u32) -> (u32, u32) {
-    // Count from 1 March of year 0, so that the leap day is the last day of a year.
-    let days = days + 693_899;
-    let era = days / 146_097;
-    let of_era = days % 146_097;
-    let year_of_era = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month = (5 * of_year + 2) / 153;
-    let month = if month < 10 { month + 3 } else { month - 9 };
-    (era * 400 + year_of_era + u32::from(month <= 2), month)
+    let date = days_after(SPREADSHEET_EPOCH, days.into());
+    (date.year().unsigned_abs().into(), date.month().unsigned_abs().into())
+}
+
+fn days_after(epoch: Date, days: i64) -> Date {
+    epoch.saturating_add(SignedDuration::from_secs(days.saturating_mul(86_400)))
 }
 
 /// Parses a date with a month name: "September 2026", "sept. 2026", "1 Sep 2026", and "sept-26", which spreadsheets make of 09/2026.

@@ -82,10 +82,13 @@ pub fn parse(text: &str, option: Option<&str>) -> Result<Definition> {
     Ok(definition)
 }
 
-/// Decodes a text in the encoding that its first lines declare. VMware's desktop products write in the code page of their host.
+/// Decodes a text by its byte order mark, or else in the encoding that its first lines declare, or else as UTF-8. VMware's desktop
+/// products write in the code page of their host. Returns `None` for binary data.
 pub fn decode_as_declared(bytes: &[u8]) -> Option<String> {
     let beginning = String::from_utf8_lossy(&bytes[..bytes.len().min(512)]).to_lowercase();
-    let label = beginning.split_once("encoding")?.1.split(['"', '\'']).nth(1)?;
-    let (text, _) = Encoding::for_label(label.as_bytes())?.decode_with_bom_removal(bytes);
-    Some(text.into_owned())
+    let label = beginning.split_once("encoding").and_then(|(_, rest)| rest.split(['"', '\'']).nth(1));
+    let declared = label.and_then(|label| Encoding::for_label(label.as_bytes()));
+    // A label that is readable as ASCII cannot be in UTF-16, whatever it says.
+    let (text, ..) = declared.map_or(encoding_rs::UTF_8, Encoding::output_encoding).decode(bytes);
+    (!text.contains('\0')).then(|| text.into_owned())
 }

@@ -27,7 +27,7 @@ pub struct TinyImage {
 
 /// Returns the SHA-256 of `bytes` in the API's hex format.
 pub fn sha256_of(bytes: &[u8]) -> String {
-    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(bytes))
 }
 
 /// Builds the image `name` unless it is cached, and returns its path.

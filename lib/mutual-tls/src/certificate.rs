@@ -3,8 +3,6 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws_lc_rs::digest::{SHA256, digest};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
@@ -122,11 +120,8 @@ fn time_of(unix_seconds: i64) -> SystemTime {
 
 /// Returns the SHA-256 of `bytes` in lower-case hexadecimal.
 pub fn sha256_hex(bytes: &[u8]) -> String {
-    digest(&SHA256, bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(digest(&SHA256, bytes))
 }
-
-const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
-const END: &str = "-----END CERTIFICATE-----";
 
 /// Encodes a certificate as PEM.
 pub fn to_pem(der: &CertificateDer<'_>) -> String {
@@ -135,8 +130,8 @@ pub fn to_pem(der: &CertificateDer<'_>) -> String {
 
 /// Encodes any DER object as PEM.
 pub fn pem_block(label: &str, der: &[u8]) -> String {
-    let lines: Vec<String> = der.chunks(48).map(|bytes| STANDARD.encode(bytes)).collect();
-    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
+    let config = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
+    pem::encode_config(&pem::Pem::new(label, der), config)
 }
 
 /// Decodes the first certificate in a PEM text.
@@ -144,10 +139,9 @@ pub fn pem_block(label: &str, der: &[u8]) -> String {
 /// # Errors
 /// When the text contains no certificate.
 pub fn from_pem(text: &str) -> Result<CertificateDer<'static>, IdentityError> {
-    let body = text.split_once(BEGIN).and_then(|(_, rest)| rest.split_once(END)).map(|(body, _)| body);
-    let body =
-        body.ok_or_else(|| IdentityError::Certificate("no CERTIFICATE block in the PEM data".to_owned()))?;
-    let body: String = body.chars().filter(|character| !character.is_whitespace()).collect();
-    let der = STANDARD.decode(body).map_err(|error| IdentityError::Certificate(error.to_string()))?;
-    Ok(der.into())
+    let blocks = pem::parse_many(text).map_err(|error| IdentityError::Certificate(error.to_string()))?;
+    let block = blocks.into_iter().find(|block| block.tag() == "CERTIFICATE");
+    let block =
+        block.ok_or_else(|| IdentityError::Certificate("no CERTIFICATE block in the PEM data".to_owned()))?;
+    Ok(block.into_contents().into())
 }

@@ -32,12 +32,11 @@ impl FromStr for Thumbprint {
     type Err = &'static str;
 
     fn from_str(text: &str) -> std::result::Result<Thumbprint, &'static str> {
-        let digits: Option<Vec<u32>> =
-            text.chars().filter(|one| !": ".contains(*one)).map(|one| one.to_digit(16)).collect();
-        let digits = digits.filter(|digits| [40, 64].contains(&digits.len()));
-        let digits =
-            digits.ok_or("must be a SHA-256 or SHA-1 thumbprint in hexadecimal, with or without colons")?;
-        Ok(Thumbprint(digits.chunks(2).map(|pair| (pair[0] << 4 | pair[1]).to_le_bytes()[0]).collect()))
+        let bytes =
+            hex::decode(text.replace([':', ' '], "")).ok().filter(|bytes| [20, 32].contains(&bytes.len()));
+        bytes
+            .map(Thumbprint)
+            .ok_or("must be a SHA-256 or SHA-1 thumbprint in hexadecimal, with or without colons")
     }
 }
 

@@ -104,7 +104,7 @@ fn unusable_contexts_are_reported() {
     };
     keep(b"contexts = [\n", 0o600);
     user.fails(USAGE, "list regions", &["config.toml, line", "context add"]);
-    keep(b"\xff\xfe", 0o600);
+    keep(b"\x89PNG\0", 0o600);
     user.fails(USAGE, "list regions", &["config.toml", "not a text file"]);
     keep(b"", 0o644);
     user.fails(USAGE, "context list", &["chmod 600"]);

@@ -68,9 +68,9 @@ async fn systemd_is_notified_of_readiness_and_shutdown() {
         let length = notify_socket.recv(&mut buffer).expect("a word");
         String::from_utf8_lossy(&buffer[..length]).into_owned()
     };
-    assert_eq!(listen(), "READY=1");
+    assert_eq!(listen(), "READY=1\n");
     daemon.signal(Signal::TERM);
-    assert_eq!(listen(), "STOPPING=1");
+    assert_eq!(listen(), "STOPPING=1\n");
     assert_eq!(wait_for_exit(&mut daemon).await.code(), Some(0), "{}", daemon.log());
     assert!(!is_postgres_running(&layout.data_dir(1)));
 }

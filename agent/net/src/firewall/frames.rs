@@ -71,7 +71,7 @@ fn lines(texts: &[&str]) -> Vec<String> {
 
 /// Formats an address as the number that a raw payload match compares.
 fn raw(bytes: &[u8]) -> String {
-    bytes.iter().fold("0x".to_owned(), |text, byte| format!("{text}{byte:02x}"))
+    format!("0x{}", hex::encode(bytes))
 }
 
 fn raw_ipv6(address: IpAddr) -> Option<String> {

@@ -192,18 +192,13 @@ impl ProxyConfig {
                 None => " ssl verify none".to_owned(),
             };
             // HAProxy verifies the certificate against the name that it sends.
-            options.extend(server_name.as_ref().map(|name| format!(" sni bin({})", hex(name))));
+            options.extend(server_name.as_ref().map(|name| format!(" sni bin({})", hex::encode_upper(name))));
             options.extend(backend.uses_http2.then_some(" alpn h2"));
         }
         // Few servers accept WebSockets over HTTP/2.
         options.extend(backend.uses_http2.then_some(" proto h2 ws h1"));
         options
     }
-}
-
-/// Encodes a text as HAProxy's converter `hex` does.
-fn hex(text: &str) -> String {
-    text.bytes().map(|byte| format!("{byte:02X}")).collect()
 }
 
 /// Returns a hash that is equal on all hosts of one release.

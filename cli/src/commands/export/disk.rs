@@ -61,7 +61,7 @@ pub(super) async fn fetch(session: &Session<'_>, from: &Urn, of: &Urn, to: &Path
                 part.file.sync_all().and_then(|()| fs::rename(&part.path, to)).map_err(fail)?;
                 // It stays if other downloads are unfinished.
                 let _ = fs::remove_dir(to.with_file_name(PARTS));
-                return Ok(Download { sha256: hex(&part.hash.finalize()), size_bytes, serial });
+                return Ok(Download { sha256: hex::encode(part.hash.finalize()), size_bytes, serial });
             }
             Ok(None) => (last_progress, pause) = (Instant::now(), Duration::from_secs(1)),
             Err(DownloadError::Local(error)) => return Err(fail(error)),
@@ -226,8 +226,4 @@ fn hash(file: &mut File, length: u64) -> io::Result<Sha256> {
         left -= wanted as u64;
     }
     Ok(hash)
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -6,7 +6,7 @@ use rempart_api::Urn;
 use sha2::{Digest as _, Sha256};
 
 use super::manifest::{Disk, Manifest, TpmFiles};
-use super::{Exporter, Resources, hex};
+use super::{Exporter, Resources};
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::session::full_name;
 
@@ -47,7 +47,7 @@ impl Exporter<'_> {
     pub(super) fn has_intact_tpm(&self, disk: &Disk, earlier: &Manifest) -> bool {
         let is_intact = |file: &String| {
             let digest =
-                std::fs::read(self.directory.join(file)).map(|content| hex(&Sha256::digest(content)));
+                std::fs::read(self.directory.join(file)).map(|content| hex::encode(Sha256::digest(content)));
             digest.is_ok_and(|digest| earlier.files.get(file) == Some(&digest))
         };
         !disk.lacks_tpm

@@ -13,7 +13,7 @@ use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
 use super::manifest::Disk;
-use super::{Exporter, Resources, disk, hex, tpm};
+use super::{Exporter, Resources, disk, tpm};
 use crate::args::WaitOptions;
 use crate::commands::image::sha256;
 use crate::commands::resources::request_deletion;
@@ -151,7 +151,7 @@ impl Exporter<'_> {
             }
         }
         // Specific to this directory: another export of the same resource may be in progress.
-        let mark = hex(&Sha256::digest(format!("{} {source}", self.manifest.id))[..6]);
+        let mark = hex::encode(&Sha256::digest(format!("{} {source}", self.manifest.id))[..6]);
         let snapshot = source.sibling(Kind::Snapshot, &format!("export-{mark}"));
         let field = if source.kind() == Kind::Instance { "instanceRef" } else { "blockStorageRef" };
         let body = json!({ "annotations": { EXPORT_OF: source.name() }, "spec": { field: Reference::to_urn(source) } });

@@ -10,6 +10,7 @@ use super::status_of;
 use crate::args::{Consent, WaitOptions};
 use crate::commands::change::modify_if_different;
 use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::input;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::terminal::{confirm, prompt_secret};
@@ -113,9 +114,10 @@ pub(super) async fn set(session: &Session<'_>, args: &SetBmc) -> Result<()> {
 }
 
 fn read_password(file: &Path) -> Result<String> {
-    let text = std::fs::read_to_string(file)
+    let bytes = std::fs::read(file)
         .map_err(|error| Failure::failed(format!("cannot read {}: {error}", file.display())))?;
-    let line = text.trim_start_matches('\u{feff}').lines().next().filter(|line| !line.is_empty());
+    let text = input::decode(&bytes).ok_or_else(|| input::not_text_failure(file))?;
+    let line = text.lines().next().filter(|line| !line.is_empty());
     let missing = || {
         Failure::failed(format!("the first line of {} is empty; write the password there", file.display()))
     };

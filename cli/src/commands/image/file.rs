@@ -295,7 +295,7 @@ pub(crate) async fn sha256_of_parts(
                 bar.inc(length as u64);
             }
         }
-        Ok(crate::commands::export::hex(&hash.finalize()))
+        Ok(hex::encode(hash.finalize()))
     });
     let digest = digest.await.map_err(|error| Failure::failed(error.to_string()))?;
     screen.clear();

@@ -10,7 +10,6 @@ use rempart_foreign_vm::MAX_TEXT_BYTES;
 
 use super::segment::Segment;
 use super::unpack::open_segments;
-use crate::commands::export::hex;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::input;
 use crate::plumbing::screen::{Screen, sanitise};
@@ -41,7 +40,7 @@ impl ApplianceManifest {
     pub(crate) fn read(file: &Segment, find: impl Fn(&str) -> Option<Segment>) -> Result<ApplianceManifest> {
         let bytes =
             file.read(0, MAX_TEXT_BYTES).map_err(|error| Failure::file("read", &file.path, &error))?;
-        let text = input::decode(bytes).unwrap_or_default();
+        let text = input::decode(&bytes).unwrap_or_default();
         let listed = text.lines().filter_map(parse_line);
         Ok(ApplianceManifest(listed.filter_map(|file| Some((find(&file.name)?, file))).collect()))
     }
@@ -79,7 +78,7 @@ fn digest_of(
     let mut buffer = vec![0; 1 << 20];
     loop {
         match reader.read(&mut buffer)? {
-            0 => return Ok(hex(context.finish().as_ref())),
+            0 => return Ok(hex::encode(context.finish().as_ref())),
             length => context.update(&buffer[..length]),
         }
     }

@@ -84,7 +84,7 @@ fn to_stored_text(name: &str, bytes: Vec<u8>) -> Result<String> {
     let bytes = decode_base64(&bytes).unwrap_or(bytes);
     let packed = bytes.starts_with(GZIP);
     let decompressed = if packed { unpack(name, &bytes)? } else { bytes.clone() };
-    let text = input::decode(decompressed).map(with_line_feeds);
+    let text = input::decode(&decompressed).map(with_line_feeds);
     let length = text.as_ref().map_or(0, |text| text.chars().count());
     match text {
         Some(text) if length <= MAX_CHARACTERS => return Ok(text),
@@ -114,7 +114,7 @@ fn decode_base64(bytes: &[u8]) -> Option<Vec<u8>> {
     let packed: Vec<u8> = plain.into_iter().filter(|byte| !byte.is_ascii_whitespace()).collect();
     let bytes = STANDARD.decode(packed).ok()?;
     let is_text =
-        || input::decode(bytes.clone()).is_some_and(|text| has_known_prefix(&text) || is_for_ignition(&text));
+        || input::decode(&bytes).is_some_and(|text| has_known_prefix(&text) || is_for_ignition(&text));
     (bytes.starts_with(GZIP) || is_text()).then_some(bytes)
 }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::input;
 
 /// The directory where packages install their documentation.
 const DOCUMENTS: &str = "/usr/share/doc";
@@ -58,8 +59,9 @@ pub(super) fn read(files: &[PathBuf]) -> Result<Vec<SoftwareComponent>> {
     let lists = if files.is_empty() { installed(Path::new(DOCUMENTS)) } else { files.to_vec() };
     let mut parts = BTreeSet::new();
     for list in lists {
-        let text = std::fs::read_to_string(&list).map_err(|error| Failure::file("read", &list, &error))?;
-        let bill: Sbom = serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
+        let bytes = std::fs::read(&list).map_err(|error| Failure::file("read", &list, &error))?;
+        let text = input::decode(&bytes).ok_or_else(|| input::not_text_failure(&list))?;
+        let bill: Sbom = serde_json::from_str(&text).map_err(|error| {
             Failure::usage(format!("{} is not a CycloneDX SBOM in JSON: {error}", list.display()))
                 .next("Rempart's Debian packages include theirs as sbom.cdx.json")
         })?;

@@ -19,7 +19,7 @@ fn qemu_and_the_controller_read_back_an_encrypted_upload() {
     let (container, blob) = encrypt(&plaintext, 333, &file);
     let stored = std::fs::read(&path).unwrap();
     assert_eq!(blob.size_bytes, stored.len() as u64);
-    assert_eq!(blob.sha256, hex(digest::digest(&digest::SHA256, &stored).as_ref()));
+    assert_eq!(blob.sha256, hex::encode(digest::digest(&digest::SHA256, &stored).as_ref()));
     assert!(!stored.windows(12).any(|window| window == b"confidential"));
     assert_eq!(
         encrypt(&plaintext, 4096, &tempfile::tempfile().unwrap()).1,
@@ -39,7 +39,7 @@ fn qemu_and_the_controller_read_back_an_encrypted_upload() {
         command.args([
             "convert",
             "--object",
-            &format!("secret,id=key,data={}", hex(key)),
+            &format!("secret,id=key,data={}", hex::encode(key)),
             "--image-opts",
             &source,
         ]);

@@ -29,15 +29,13 @@ struct Dialect {
 
 /// Adds the rows of a file to the ledger. With `needs_header`, a bare list of names is not recognised.
 pub(super) fn read(
-    mut source: impl Read,
+    source: impl Read,
     name: &str,
     needs_header: bool,
     reading: &ReadOptions,
     sink: &mut dyn Sink,
 ) -> Result<FileOutcome> {
-    let mut start = Vec::new();
-    source.by_ref().take(2).read_to_end(&mut start).map_err(|error| Problem::damaged(name, &error))?;
-    let mut source = encoding::utf8_reader(&start, start.as_slice().chain(source));
+    let mut source = encoding::utf8_reader(source);
     let mut head = Vec::new();
     source.by_ref().take(HEAD).read_to_end(&mut head).map_err(|error| Problem::damaged(name, &error))?;
     let complete = (head.len() as u64) < HEAD;

@@ -34,9 +34,5 @@ pub(super) fn digest(path: &Path) -> std::io::Result<Digest> {
 fn hash(from: &mut impl std::io::Read) -> std::io::Result<(String, u64)> {
     let mut hasher = Sha256::new();
     let bytes = std::io::copy(from, &mut hasher)?;
-    Ok((hex(&hasher.finalize()), bytes))
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    Ok((hex::encode(hasher.finalize()), bytes))
 }

@@ -12,23 +12,15 @@ pub(crate) fn unmarked(mut text: &[u8]) -> &[u8] {
     text
 }
 
-/// Returns a UTF-8 reader for `whole`, detecting its encoding from its first bytes, `head`.
-pub(crate) fn utf8_reader<'a>(head: &[u8], reader: impl Read + 'a) -> Box<dyn Read + 'a> {
-    match head {
-        [0xff, 0xfe, ..] => {
-            Box::new(Utf16Reader { inner: reader, big_endian: false, rest: Vec::new(), ready: Vec::new() })
-        }
-        [0xfe, 0xff, ..] => {
-            Box::new(Utf16Reader { inner: reader, big_endian: true, rest: Vec::new(), ready: Vec::new() })
-        }
-        _ => Box::new(reader),
-    }
+/// Returns a reader that converts UTF-16 with a byte order mark to UTF-8, and leaves any other bytes as they are.
+pub(crate) fn utf8_reader(reader: impl Read) -> impl Read {
+    encoding_rs_io::DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(reader)
 }
 
 /// Converts a short text to UTF-8, without byte order marks.
 pub(crate) fn decoded(bytes: &[u8]) -> Result<Vec<u8>> {
     let mut text = Vec::new();
-    utf8_reader(bytes, bytes).read_to_end(&mut text)?;
+    utf8_reader(bytes).read_to_end(&mut text)?;
     Ok(unmarked(&text).to_vec())
 }
 
@@ -59,47 +51,6 @@ pub(super) fn western(cell: &[u8]) -> String {
     cell.iter().enumerate().map(decode).collect()
 }
 
-/// A reader that transcodes UTF-16 to UTF-8.
-struct Utf16Reader<R> {
-    inner: R,
-    big_endian: bool,
-    /// Bytes of an incomplete character.
-    rest: Vec<u8>,
-    /// Converted bytes that have not been read yet.
-    ready: Vec<u8>,
-}
-
-impl<R: Read> Read for Utf16Reader<R> {
-    fn read(&mut self, into: &mut [u8]) -> Result<usize> {
-        if self.ready.is_empty() {
-            let mut bytes = vec![0; 1 << 16];
-            let length = self.inner.read(&mut bytes)?;
-            self.rest.extend_from_slice(&bytes[..length]);
-            let unit = |pair: &[u8]| {
-                if self.big_endian {
-                    u16::from_be_bytes([pair[0], pair[1]])
-                } else {
-                    u16::from_le_bytes([pair[0], pair[1]])
-                }
-            };
-            let mut units: Vec<u16> = self.rest.chunks_exact(2).map(unit).collect();
-            // Hold back a high surrogate until its pair arrives.
-            if length > 0 && units.last().is_some_and(|last| (0xd800..0xdc00).contains(last)) {
-                units.pop();
-            }
-            self.rest.drain(..units.len() * 2);
-            self.ready = String::from_utf16_lossy(&units).into_bytes();
-            if self.ready.is_empty() && length > 0 {
-                return self.read(into);
-            }
-        }
-        let length = self.ready.len().min(into.len());
-        into[..length].copy_from_slice(&self.ready[..length]);
-        self.ready.drain(..length);
-        Ok(length)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -114,7 +65,7 @@ mod tests {
                 .collect();
             // An odd length first, so that characters are split.
             let mut read = String::new();
-            utf8_reader(&bytes, bytes[..777].chain(&bytes[777..])).read_to_string(&mut read).unwrap();
+            utf8_reader(bytes[..777].chain(&bytes[777..])).read_to_string(&mut read).unwrap();
             assert_eq!(unmarked(read.as_bytes()), text.as_bytes());
         }
     }

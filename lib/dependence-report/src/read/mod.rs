@@ -41,7 +41,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-pub(crate) use digest::hex;
 pub use formats::Format;
 use input::FileOutcome;
 pub use input::{ExcludedRows, ExclusionReason, FileKind, InputFile, Layout, LineCounts};

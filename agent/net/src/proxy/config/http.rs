@@ -11,7 +11,7 @@
 //! One case remains in version 2.6: if a member closes while a large body is still being sent, the relay's 502 is lost, and clients of
 //! either HTTP version may start again. The member has not received the whole request then.
 
-use super::{ProxyConfig, hash, hex};
+use super::{ProxyConfig, hash};
 use crate::network::health::HealthResults;
 use crate::network::{AcmeChallenges, Balancer, Front, Frontend, HttpRoute, HttpSettings};
 
@@ -101,7 +101,10 @@ impl ProxyConfig {
             let Some(first) = tokens.first() else { continue };
             self.acme_tokens.push(first.clone());
             for token in tokens {
-                self.line(&format!("acl order{number} path,word(3,/),hex -m str '{}'", hex(token)));
+                self.line(&format!(
+                    "acl order{number} path,word(3,/),hex -m str '{}'",
+                    hex::encode_upper(token)
+                ));
             }
             self.line(&format!(
                 "{answer}.{thumbprint} if is_challenge {{ date -m int lt {expires_at} }} order{number}"
@@ -129,11 +132,11 @@ impl ProxyConfig {
         }
         for route in &http.routes {
             let host = match route.host.strip_prefix('*') {
-                Some(domain) => format!(" {{ var(txn.host) -m end {} }}", hex(domain)),
+                Some(domain) => format!(" {{ var(txn.host) -m end {} }}", hex::encode_upper(domain)),
                 None if route.host.is_empty() => String::new(),
-                None => format!(" {{ var(txn.host) -m str {} }}", hex(&route.host)),
+                None => format!(" {{ var(txn.host) -m str {} }}", hex::encode_upper(&route.host)),
             };
-            let path = hex(&format!("{}/", route.path));
+            let path = hex::encode_upper(format!("{}/", route.path));
             self.line(&format!(
                 "use_backend port{port}{} if {{ var(txn.path) -m beg {path} }}{host}",
                 suffix(route)

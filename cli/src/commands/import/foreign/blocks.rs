@@ -10,7 +10,6 @@ use rempart_foreign_vm::vmdk::StreamHeader;
 use sha2::{Digest as _, Sha256};
 use tempfile::TempPath;
 
-use crate::commands::export::hex;
 use crate::commands::image::{QemuImage, Segment, open_segments, temporary_directory, truncated};
 use crate::commands::import::stream::{BlockSource, BlockWriter};
 use crate::plumbing::failure::{Failure, Result};
@@ -46,7 +45,7 @@ pub(super) fn version_of_files(label: &str, mut files: Vec<PathBuf>) -> String {
         };
         digest.update(format!("{file:?} {} {}.{}", metadata.size(), metadata.mtime(), metadata.mtime_nsec()));
     }
-    hex(&digest.finalize())
+    hex::encode(digest.finalize())
 }
 
 /// Delivers a raw disk that is read from `offset` to its end.

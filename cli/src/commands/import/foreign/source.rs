@@ -11,7 +11,6 @@ use super::backup::Backup;
 use super::files::FileSet;
 use super::hardware;
 use super::vsphere::Inventory;
-use crate::commands::export::hex;
 use crate::commands::image::{ApplianceManifest, Content, Segment, archive_members, has_extension};
 use crate::commands::import::SOURCE_ANNOTATION;
 use crate::commands::import::volume::mark_of;
@@ -89,7 +88,7 @@ impl Source {
         Ok(Source {
             path: path.to_owned(),
             definition,
-            mark: mark_of(&hex(&Sha256::digest(&bytes))),
+            mark: mark_of(&hex::encode(Sha256::digest(&bytes))),
             manifest: read_manifest(path, &files)?,
             files,
             backup,
@@ -99,7 +98,7 @@ impl Source {
 
     /// Returns the mark of the resources that an import creates for a guest.
     pub(super) fn mark_of(&self, guest: &Guest) -> String {
-        if guest.id.is_empty() { self.mark.clone() } else { mark_of(&hex(&Sha256::digest(&guest.id))) }
+        if guest.id.is_empty() { self.mark.clone() } else { mark_of(&hex::encode(Sha256::digest(&guest.id))) }
     }
 
     /// Returns whether an import has created `instance` from this guest.
@@ -120,7 +119,7 @@ impl Source {
 }
 
 fn parse(bytes: &[u8], option: Option<&str>) -> rempart_foreign_vm::Result<Definition> {
-    let text = input::decode(bytes.to_vec()).or_else(|| rempart_foreign_vm::decode_as_declared(bytes));
+    let text = rempart_foreign_vm::decode_as_declared(bytes);
     rempart_foreign_vm::parse(&text.ok_or("it is not a text file")?, option)
 }
 

@@ -11,7 +11,6 @@ use tokio::runtime::Handle;
 
 use super::super::blocks::read_raw;
 use super::Inventory;
-use crate::commands::export::hex;
 use crate::commands::import::stream::{BlockSource, BlockWriter};
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::screen::sanitise;
@@ -61,7 +60,7 @@ impl BlockSource for RemoteDisk {
         let version = Handle::current()
             .block_on(self.server.disk_version(&self.disk))
             .map_err(|error| self.failure(&error))?;
-        Ok(if version.is_empty() { version } else { hex(&Sha256::digest(version)) })
+        Ok(if version.is_empty() { version } else { hex::encode(Sha256::digest(version)) })
     }
 
     fn read(&self, writers: &mut [BlockWriter]) -> Result<()> {
