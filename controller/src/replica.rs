@@ -62,13 +62,24 @@ impl Replica {
         self.state.clone()
     }
 
-    /// Runs `work` once the cluster has reached a version that this release serves. The version never falls.
-    pub async fn once_served<T>(self, work: impl Future<Output = T>) -> T {
-        if self.watch().wait_for(|state| state.is_served()).await.is_err() {
-            // Nothing is published any more: this replica is stopping.
-            std::future::pending::<()>().await;
+    /// Runs `work` once a State satisfies `is_ready`, and never if this replica stops before that.
+    pub fn once<F: Future>(
+        &self,
+        is_ready: fn(&State) -> bool,
+        work: F,
+    ) -> impl Future<Output = F::Output> + use<F> {
+        let mut states = self.watch();
+        async move {
+            if states.wait_for(|state| is_ready(state)).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+            work.await
         }
-        work.await
+    }
+
+    /// Runs `work` once the cluster has reached a version that this release serves. The version never falls.
+    pub fn once_served<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
+        self.once(State::is_served, work)
     }
 
     /// Returns the changes after log index `after` and up to `upto`, limited to about `most` resources; `None` if they are no longer

@@ -284,10 +284,9 @@ impl FleetRpc for Fleet {
         tokio::spawn(async move {
             fleet.leader_is_known().await;
             if fleet.inner.node.is_leader() {
-                let replica = fleet.inner.replica.clone();
                 // The agent gives up after a while, and connects again.
                 tokio::select! {
-                    () = replica.once_served(async {}) => {}
+                    () = fleet.inner.replica.once_served(async {}) => {}
                     () = sender.closed() => return,
                 }
                 return session::run(fleet, host, certificate, incoming, sender).await;

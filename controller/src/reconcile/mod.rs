@@ -99,13 +99,13 @@ pub async fn run(
             () = founding::run(&node, &replica, &founding, fetch_reports, settings.cluster_version_limit) => {}
             // Reconcilers return when the State channel closes: this replica is stopping. In a restored cluster, those that make
             // changes wait until it accepts writes. Only those that manage the controllers run at a version that is not served.
-            () = replica.clone().once_served(restored::run(&node, &replica)) => {}
+            () = replica.once_served(restored::run(&node, &replica)) => {}
             () = restored::once_resumed(&replica, placement::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, migrations::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, failover::run(&node, &replica, &fleet)) => {}
             () = restored::once_resumed(&replica, bmc::run(&node, &replica, &fleet, &*settings.secrets)) => {}
             () = restored::once_resumed(&replica, ceph_revocations::run(&node, &replica, &fleet)) => return,
-            () = replica.clone().once_served(hosts::run(&node, &replica, &fleet)) => {}
+            () = replica.once_served(hosts::run(&node, &replica, &fleet)) => {}
             () = restored::once_resumed(&replica, tenants::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, service_hosts::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, composites::run(&node, &replica, &*settings.secrets)) => return,
@@ -115,7 +115,7 @@ pub async fn run(
             () = restored::once_resumed(&replica, deadlines::run(&node, &replica, settings.deadline_percent)) => {}
             () = compare::run(&node, &replica, fetch_reports, settings.compare_every) => {}
             () = upgrade::run(&node, &replica, fetch_reports, settings.cluster_version_limit) => {}
-            () = replica.clone().once_served(fleet_network::run(&node, &replica, founding.network_policy, &replicas.fetch_addresses)) => {}
+            () = replica.once_served(fleet_network::run(&node, &replica, founding.network_policy, &replicas.fetch_addresses)) => {}
             () = handover::run(&node, pressure.clone(), fetch_reports) => {}
         }
         tracing::info!(term, "no longer the leader");

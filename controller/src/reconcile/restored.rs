@@ -37,11 +37,6 @@ pub(super) async fn run(node: &Node, replica: &Replica) {
 }
 
 /// Does `work` once the cluster is served, and accepts writes if it was restored.
-pub(super) async fn once_resumed<T>(replica: &Replica, work: impl Future<Output = T>) -> T {
-    let mut states = replica.watch();
-    if states.wait_for(|state| state.is_served() && state.read_only().is_none()).await.is_err() {
-        // Nothing is published any more: this replica is stopping.
-        std::future::pending::<()>().await;
-    }
-    work.await
+pub(super) fn once_resumed<F: Future>(replica: &Replica, work: F) -> impl Future<Output = F::Output> {
+    replica.once(|state| state.is_served() && state.read_only().is_none(), work)
 }

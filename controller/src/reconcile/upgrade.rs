@@ -14,9 +14,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Raises the cluster version step by step up to `limit`, then waits forever.
 pub(super) async fn run(node: &Node, replica: &Replica, fetch_reports: &FetchReports, limit: ClusterVersion) {
-    if replica.watch().wait_for(|state| state.core().cluster_id.is_some()).await.is_err() {
-        return std::future::pending().await;
-    }
+    replica.once(|state| state.core().cluster_id.is_some(), async {}).await;
     let mut logged = None;
     loop {
         let now = replica.state().core().version;

@@ -95,8 +95,8 @@ impl RunningController {
         background.spawn("log purge", purge_log_after_upgrades(node.clone(), replica.clone()));
         background.spawn("blob reconciler", services.blobs.clone().reconcile_forever());
         let (models, images) = downloads(&settings.blobs, &node, &replica, &services, keys.sealer.clone());
-        background.spawn("model downloads", replica.clone().once_served(models.run()));
-        background.spawn("image downloads", replica.clone().once_served(images.run()));
+        background.spawn("model downloads", replica.once_served(models.run()));
+        background.spawn("image downloads", replica.once_served(images.run()));
         let orders = CertificateOrders {
             node: node.clone(),
             replica: replica.clone(),
@@ -104,18 +104,15 @@ impl RunningController {
             fleet: services.fleet.clone(),
             client: acme,
         };
-        background.spawn("certificate orders", replica.clone().once_served(orders.run()));
+        background.spawn("certificate orders", replica.once_served(orders.run()));
         let gateways = GatewayClients::new(keys.sealer.clone());
         let accounts = AccountReconciler { node: node.clone(), replica: replica.clone(), gateways };
-        background.spawn("object storage accounts", replica.clone().once_served(accounts.run()));
+        background.spawn("object storage accounts", replica.once_served(accounts.run()));
         background.spawn(
             "notifier",
-            replica
-                .clone()
-                .once_served(notifier(settings, &node, &replica, &services, keys.sealer.clone()).run()),
+            replica.once_served(notifier(settings, &node, &replica, &services, keys.sealer.clone()).run()),
         );
-        background
-            .spawn("backup dispatcher", replica.clone().once_served(services.volume_backups.clone().run()));
+        background.spawn("backup dispatcher", replica.once_served(services.volume_backups.clone().run()));
         let scheduler = BackupScheduler {
             node: node.clone(),
             replica: replica.clone(),
@@ -126,7 +123,7 @@ impl RunningController {
             sealer: keys.sealer.clone(),
             settings: explicit_settings,
         };
-        background.spawn("control plane backups", replica.clone().once_served(scheduler.run()));
+        background.spawn("control plane backups", replica.once_served(scheduler.run()));
         background.spawn("metrics sweeper", services.http.metrics.clone().sweep_forever());
         let machine =
             ServerMonitor { data_dir: settings.data_dir.clone(), credentials: keys.credentials.clone(), web };
@@ -428,14 +425,12 @@ fn spawn_audit_tasks(
         replica.clone(),
         service.clone(),
     );
-    background.spawn("audit stream", replica.clone().once_served(stream));
+    background.spawn("audit stream", replica.once_served(stream));
     background.spawn(
         "audit checkpoints",
-        replica.clone().once_served(http.audit_tree.clone().sign_periodically(node.clone())),
+        replica.once_served(http.audit_tree.clone().sign_periodically(node.clone())),
     );
-    background.spawn(
-        "refusal recorder",
-        replica.clone().once_served(http.refusal_recorder.clone().run(service.clone())),
-    );
+    background
+        .spawn("refusal recorder", replica.once_served(http.refusal_recorder.clone().run(service.clone())));
     Ok(())
 }
