@@ -1,7 +1,6 @@
 //! The drivers of a Kubernetes cluster whose nodes are Rempart instances.
 //!
-//! They are ordinary clients of the public API. `docs/design/clients.md` and `docs/design/clients.md` explain
-//! their design.
+//! They are ordinary clients of the public API. `docs/design/clients.md` explains their design.
 
 pub mod cloud;
 mod cluster;

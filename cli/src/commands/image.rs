@@ -131,8 +131,6 @@ fn word(value: &impl ValueEnum) -> String {
 /// The annotation that holds the SHA-256 of an image's source file.
 const DIGEST_ANNOTATION: &str = "rempart.image.sha256";
 
-impl Upload {}
-
 /// Inspects the file before any request is sent.
 pub(crate) fn open(screen: &Screen, upload: &Upload) -> Result<SourceFile> {
     check_local_path(&upload.file)?;

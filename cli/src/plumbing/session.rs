@@ -346,7 +346,7 @@ fn class(error: &ClientError) -> Option<ProblemType> {
 /// Returns the missing resource that a server's error names.
 fn missing_resource(problem: &Problem) -> Option<Urn> {
     let is_missing = matches!(problem.code, Some(ErrorCode::NotFound | ErrorCode::ParentNotFound));
-    problem.resources.clone().into_iter().next().filter(|_| is_missing)
+    problem.resources.first().filter(|_| is_missing).cloned()
 }
 
 /// A component of a resource's scope.

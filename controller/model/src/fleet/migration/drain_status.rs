@@ -13,6 +13,10 @@ use crate::core::object::{GuestImpact, MigrationDetail, Object};
 use crate::core::state::State;
 use crate::core::transition::overdue;
 
+fn drain_item(resource: String, state: DrainItemState, message: Message) -> DrainItem {
+    DrainItem { resource, state, message_id: message.id(), message: message.into() }
+}
+
 /// Returns the progress of a host's drain; `None` unless it is being drained.
 pub fn drain_status(state: &State, host: &str) -> Option<DrainStatus> {
     let drain = state.host_detail(host)?.drain.as_deref()?;
@@ -42,12 +46,7 @@ pub fn drain_status(state: &State, host: &str) -> Option<DrainStatus> {
             }
             DrainAction::None(state, message) => (state, message),
         };
-        DrainItem {
-            resource: subject.urn.to_string(),
-            state,
-            message_id: message.id(),
-            message: message.into(),
-        }
+        drain_item(subject.urn.to_string(), state, message)
     };
     let mut remaining: Vec<DrainItem> = subjects(state, host).map(item).collect();
     // Migrations to this host, and those whose copy it still has.
@@ -57,12 +56,7 @@ pub fn drain_status(state: &State, host: &str) -> Option<DrainStatus> {
     });
     remaining.extend(others.map(|(migration, detail)| {
         let (state, message) = progress_of(state, migration);
-        DrainItem {
-            resource: detail.progress.subject.clone(),
-            state,
-            message_id: message.id(),
-            message: message.into(),
-        }
+        drain_item(detail.progress.subject.clone(), state, message)
     }));
     remaining.extend(state.services_held_by(host).map(|service| {
         let (state, message) = match state.can_hand_over(service) {
@@ -75,12 +69,7 @@ pub fn drain_status(state: &State, host: &str) -> Option<DrainStatus> {
                 message!("balancer.drain-blocked", "no other host can receive its traffic"),
             ),
         };
-        DrainItem {
-            resource: service.urn.to_string(),
-            state,
-            message_id: message.id(),
-            message: message.into(),
-        }
+        drain_item(service.urn.to_string(), state, message)
     }));
     Some(DrainStatus {
         since: drain.since,
