@@ -18,7 +18,10 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::durable;
-use crate::identity::{Controllers, IdentityVerdict, query_leader};
+use crate::identity::Controllers;
+use renewal::{IdentityVerdict, query_leader};
+
+pub mod renewal;
 
 /// Time for a leader to answer before guests start from the ledger.
 const STARTUP_WAIT: Duration = Duration::from_secs(10);

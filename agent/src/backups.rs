@@ -23,16 +23,17 @@ use crate::desired::Object;
 use crate::disk::DiskError;
 use crate::disk::driver::RestoreDestination;
 use crate::disk::nbd::NbdWriter;
+use crate::disk::restore::{BackupSource, RestoredFirmware};
 use crate::disk::volumes::Volumes;
 use crate::durable;
-use crate::execute::SharedLedger;
 use crate::identity::Controllers;
+use crate::ledger::SharedLedger;
 use crate::stop::StopSignal;
 use ipnet::IpNet;
+use rempart_backup_repository::{BackupId, DiskImageWriter, RepositoryError};
 use rempart_proto::backup::v1 as wire;
 use rempart_proto::backup::v1::backups_client::BackupsClient;
 use rempart_proto::backup::v1::report_request::Event;
-use rempart_vault::{BackupId, DiskImageWriter, RepositoryError};
 use repositories::BackupError;
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
@@ -76,14 +77,6 @@ pub struct Backups {
     full_read_days: u16,
     /// Networks in which tenants' buckets are allowed, in addition to public addresses.
     bucket_networks: Vec<IpNet>,
-}
-
-/// The files beside the disk in the backup of a boot volume.
-pub struct RestoredFirmware {
-    /// The UEFI variable store.
-    pub uefi_variables: Option<Vec<u8>>,
-    /// swtpm's state file.
-    pub tpm_state: Option<Vec<u8>>,
 }
 
 impl Backups {
@@ -235,9 +228,51 @@ impl Backups {
         false
     }
 
-    /// Restores the source backup of a volume of `size_bytes`, and returns the backup's firmware state.
-    /// Blocks; must not be called on a runtime thread.
-    pub fn restore(
+    async fn write(
+        &self,
+        opened: &wire::OpenResponse,
+        volume: Uuid,
+        target: RestoreDestination<'_>,
+        size_bytes: u64,
+    ) -> Result<RestoredFirmware, BackupError> {
+        let archive = repositories::open_archive(opened, self).await?;
+        let id = BackupId::new(repositories::generation(opened.generation.as_ref())?, opened.taken_unix_ms);
+        let missing = RepositoryError::Damaged { path: id.path(), why: "it is missing" };
+        let index = archive.repository().index(&id).await?.ok_or(missing)?;
+        // Anyone who holds the key can forge an index.
+        if index.head.size_bytes > size_bytes {
+            return Err(
+                RepositoryError::Damaged { path: id.path(), why: "it is larger than its volume" }.into()
+            );
+        }
+        let firmware = RestoredFirmware {
+            uefi_variables: archive.uefi_variables(&index).await?,
+            tpm_state: archive.tpm_state(&index)?,
+        };
+        let size = index.head.size_bytes;
+        match target {
+            RestoreDestination::NewFile(path) => {
+                let mut output =
+                    DiskImageWriter::create(path, rempart_backup_repository::Format::Qcow2, size)
+                        .map_err(BackupError::Volume)?;
+                archive.restore(&index, &mut output).await?;
+                output.finish().map_err(BackupError::Volume)?;
+            }
+            RestoreDestination::Disk { image, reads_zeroes } => {
+                let socket =
+                    durable::unfinished(&self.volumes.data.volume_file(volume).with_extension("nbd"));
+                let mut output =
+                    NbdWriter::open(image, reads_zeroes, &socket).map_err(BackupError::Volume)?;
+                archive.restore(&index, &mut output).await?;
+                output.finish(size).map_err(BackupError::Volume)?;
+            }
+        }
+        Ok(firmware)
+    }
+}
+
+impl BackupSource for Backups {
+    fn restore(
         &self,
         volume: Uuid,
         target: RestoreDestination<'_>,
@@ -271,46 +306,5 @@ impl Backups {
                 () = self.stop.wait() => Err(DiskError::RestoreFailed("the agent is shutting down".to_owned())),
             }
         })
-    }
-
-    async fn write(
-        &self,
-        opened: &wire::OpenResponse,
-        volume: Uuid,
-        target: RestoreDestination<'_>,
-        size_bytes: u64,
-    ) -> Result<RestoredFirmware, BackupError> {
-        let archive = repositories::open_archive(opened, self).await?;
-        let id = BackupId::new(repositories::generation(opened.generation.as_ref())?, opened.taken_unix_ms);
-        let missing = RepositoryError::Damaged { path: id.path(), why: "it is missing" };
-        let index = archive.repository().index(&id).await?.ok_or(missing)?;
-        // Anyone who holds the key can forge an index.
-        if index.head.size_bytes > size_bytes {
-            return Err(
-                RepositoryError::Damaged { path: id.path(), why: "it is larger than its volume" }.into()
-            );
-        }
-        let firmware = RestoredFirmware {
-            uefi_variables: archive.uefi_variables(&index).await?,
-            tpm_state: archive.tpm_state(&index)?,
-        };
-        let size = index.head.size_bytes;
-        match target {
-            RestoreDestination::NewFile(path) => {
-                let mut output = DiskImageWriter::create(path, rempart_vault::Format::Qcow2, size)
-                    .map_err(BackupError::Volume)?;
-                archive.restore(&index, &mut output).await?;
-                output.finish().map_err(BackupError::Volume)?;
-            }
-            RestoreDestination::Disk { image, reads_zeroes } => {
-                let socket =
-                    durable::unfinished(&self.volumes.data.volume_file(volume).with_extension("nbd"));
-                let mut output =
-                    NbdWriter::open(image, reads_zeroes, &socket).map_err(BackupError::Volume)?;
-                archive.restore(&index, &mut output).await?;
-                output.finish(size).map_err(BackupError::Volume)?;
-            }
-        }
-        Ok(firmware)
     }
 }

@@ -18,7 +18,7 @@ mod upload;
 pub mod wire;
 
 pub use seed::{Seed, SeedNic, StaticAddresses};
-pub use tpm::VolumeTpm;
+pub use tpm::{TpmState, VolumeTpm};
 pub use upload::Upload;
 
 /// Position of a desired state in the order of states: see [`Stamp::supersedes`].

@@ -3,19 +3,16 @@
 //! Invariants: only planned steps run; a step never leaves a partial result under its final name; a volume that a running domain has
 //! open is never deleted.
 
-use crate::admission::Admission;
 use crate::desired::Upload;
 use crate::disk::{DiskError, Disks, VolumeOrigin};
 use crate::gpus::{GpuShortage, Gpus};
-use crate::keys::VolumeKeys;
-use crate::ledger::{Ledger, LedgerError, LedgerSnapshot};
+use crate::ledger::{LedgerError, LedgerSnapshot, SharedLedger};
 use crate::networks::{NetworkError, Networks};
 use crate::plan::Action;
 use crate::services::ServiceStates;
 use crate::uploads::{UploadError, Uploads, VolumeUpload};
 use crate::vm::{Guest, Hypervisor, HypervisorError};
 use crate::world::{HostContext, ObservedHost};
-use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
@@ -32,74 +29,6 @@ mod volume_access;
 pub use firmware_sync::FirmwareSync;
 pub use quiesce::QuiesceError;
 
-/// The ledger, shared between the session that writes it and the core that acts on it. The lock is held across fsync, so take it
-/// only where blocking is allowed.
-#[derive(Debug, Clone)]
-pub struct SharedLedger {
-    ledger: Arc<Mutex<Ledger>>,
-    keys: VolumeKeys,
-    services: ServiceStates,
-    uploads: Uploads,
-    gpus: Gpus,
-    admission: Admission,
-}
-
-impl SharedLedger {
-    /// Wraps a ledger for sharing.
-    pub fn new(ledger: Ledger) -> Self {
-        Self {
-            ledger: Arc::new(Mutex::new(ledger)),
-            keys: VolumeKeys::default(),
-            services: ServiceStates::default(),
-            uploads: Uploads::default(),
-            gpus: Gpus::default(),
-            admission: Admission::default(),
-        }
-    }
-
-    /// Makes the use of the ledger subject to `admission`.
-    #[must_use]
-    pub fn with_admission(self, admission: Admission) -> Self {
-        Self { admission, ..self }
-    }
-
-    /// Offers GPUs to the guests of this ledger.
-    #[must_use]
-    pub fn with_gpus(self, gpus: Gpus) -> Self {
-        Self { gpus, ..self }
-    }
-
-    /// Returns the host's GPUs.
-    pub fn gpus(&self) -> &Gpus {
-        &self.gpus
-    }
-
-    /// Returns the handle that decides whether guests may start from this ledger.
-    pub fn admission(&self) -> &Admission {
-        &self.admission
-    }
-
-    /// Returns the volume keys, which arrive with the desired state but are never persisted.
-    pub fn keys(&self) -> &VolumeKeys {
-        &self.keys
-    }
-
-    /// Returns the observed state of the managed services, which is never persisted either.
-    pub fn services(&self) -> &ServiceStates {
-        &self.services
-    }
-
-    /// Returns the uploads into volumes that are under way.
-    pub fn uploads(&self) -> &Uploads {
-        &self.uploads
-    }
-
-    /// Takes the lock. Any partial change left by a panic is corrected by the ledger's files.
-    pub fn lock(&self) -> MutexGuard<'_, Ledger> {
-        self.ledger.lock()
-    }
-}
-
 /// The resources that steps act on.
 #[derive(Clone)]
 pub struct Executor {
@@ -115,6 +44,12 @@ pub struct Executor {
     pub ledger: SharedLedger,
     /// The networks of this host, if it carries any.
     pub networks: Option<Arc<Networks>>,
+    /// The GPUs that guests may have.
+    pub gpus: Gpus,
+    /// The observed state of the managed services.
+    pub services: ServiceStates,
+    /// The uploads into volumes that are under way.
+    pub uploads: Uploads,
 }
 
 /// Failure of a step.
@@ -180,14 +115,14 @@ impl Executor {
             encrypted.map(|record| record.volume.uid).filter(|uid| self.ledger.keys().of(*uid).is_none());
         world.missing_keys = missing.collect();
         world.silent = self.networks.as_deref().map(Networks::silent).unwrap_or_default();
-        world.services = self.ledger.services().all();
+        world.services = self.services.all();
         // A volume that is no longer being verified may change.
-        self.ledger.uploads().retain(|uid| {
+        self.uploads.retain(|uid| {
             let record = ledger.volumes.get(&uid);
             record.map_or(!full_scan, |record| matches!(record.volume.upload, Some(Upload::Verifying(_))))
         });
-        world.checksums = self.ledger.uploads().checksums();
-        world.gpus = self.ledger.gpus().report();
+        world.checksums = self.uploads.checksums();
+        world.gpus = self.gpus.report();
         world.starts_blocked = !self.ledger.admission().state().allows_starts();
         (world, error)
     }
@@ -224,6 +159,7 @@ impl Executor {
                 let driver = self.disks.volume(*volume)?;
                 VolumeUpload {
                     ledger: &self.ledger,
+                    uploads: &self.uploads,
                     data: &self.host.data,
                     volume: *volume,
                     driver: &*driver,
@@ -281,7 +217,7 @@ impl Executor {
             }
             Action::StartWithGpus(guest, needed) => {
                 self.prepare_to_start(guest.uuid)?;
-                self.ledger.gpus().assign::<ActionError>(guest.uuid, needed, |gpus| {
+                self.gpus.assign::<ActionError>(guest.uuid, needed, |gpus| {
                     self.hypervisor.define(&Guest { gpus, ..Guest::clone(guest) })?;
                     Ok(self.hypervisor.start(guest.uuid)?)
                 })?;

@@ -18,9 +18,10 @@ mod setting;
 mod tests;
 
 use crate::desired::GuestGpus;
-use crate::execute::SharedLedger;
+use crate::ledger::SharedLedger;
 use crate::periodic;
 use crate::vm::definition::passed_through;
+use crate::vm::pci_function::PciFunction;
 use crate::vm::{GuestGpu, Hypervisor};
 use identity::KnownCards;
 use parking_lot::Mutex;
@@ -32,7 +33,7 @@ use std::time::{Duration, Instant};
 use uuid::Uuid;
 
 pub use pci::GpuProblem;
-pub use setting::{OfferedGpu, PciFunction, check_distinct};
+pub use setting::{OfferedGpu, check_distinct};
 
 const SURVEY_INTERVAL: Duration = Duration::from_secs(3);
 /// Interval between the resets of a quarantined device. A reset of a hung card blocks the starts of other guests with GPUs.
@@ -108,12 +109,12 @@ impl Gpus {
     }
 
     /// Surveys the GPUs, if there are any, until the process exits. The reconciler reports a change in its next round.
-    pub fn spawn_monitor(ledger: SharedLedger, hypervisor: Arc<dyn Hypervisor>) -> std::io::Result<()> {
-        if ledger.gpus().report().is_empty() {
+    pub fn spawn_monitor(self, ledger: SharedLedger, hypervisor: Arc<dyn Hypervisor>) -> std::io::Result<()> {
+        if self.report().is_empty() {
             return Ok(());
         }
         periodic::spawn("gpus", SURVEY_INTERVAL, move || {
-            ledger.gpus().survey(Instant::now(), |address, last| {
+            self.survey(Instant::now(), |address, last| {
                 find_user(&ledger, hypervisor.as_ref(), address, last)
             });
         })

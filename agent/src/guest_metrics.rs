@@ -16,10 +16,11 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use uuid::Uuid;
 
-use crate::execute::SharedLedger;
 use crate::identity::Controllers;
+use crate::ledger::SharedLedger;
 use crate::networks::Networks;
 use crate::periodic;
+use crate::services::ServiceStates;
 use crate::vm::libvirt::counters::{CounterReader, GuestCounters};
 use host::HostCounters;
 
@@ -45,6 +46,7 @@ pub fn spawn(
     mut reader: CounterReader,
     interval: Duration,
     ledger: SharedLedger,
+    services: ServiceStates,
     networks: Option<Arc<Networks>>,
     controllers: Controllers,
 ) -> std::io::Result<()> {
@@ -66,7 +68,7 @@ pub fn spawn(
                 guest,
                 nics: nics.filter_map(|nic| Some((nic.uid, *traffic.get(&nic.uid)?))).collect(),
             };
-            let tokens = ledger.services().tokens(&record.instance).into_iter().collect();
+            let tokens = services.tokens(&record.instance).into_iter().collect();
             let rates = before.get(uid).and_then(|before| sample(*uid, before, &reading));
             samples.extend(rates.map(|rates| Sample { tokens, ..rates }));
             previous.insert(*uid, reading);

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail};
 use rempart_daemon::provision::{self, Preflight};
-use rempart_identity::JoinToken;
+use rempart_mutual_tls::JoinToken;
 use toml::{Table, Value};
 
 use crate::config::{JoinArguments, PROGRAM};
@@ -105,7 +105,7 @@ mod tests {
         let (one, two) = (["a".to_owned()], ["a".to_owned(), "b".to_owned()]);
         assert_eq!(zone(None, &one).expect("the only one"), "a");
         assert_eq!(zone(Some("b"), &two).expect("one of them"), "b");
-        // Controllers of earlier releases list no zones.
+        // A cluster lists no zones until it is founded.
         assert_eq!(zone(Some("b"), &[]).expect("as asked"), "b");
         for (desired, possible) in [(None, &two[..]), (Some("c"), &two[..]), (None, &[])] {
             assert!(zone(desired, possible).is_err());

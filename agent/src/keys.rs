@@ -7,8 +7,8 @@
 //! saved state: it protects the storage pool's copies, and is stored beside this host's own, unencrypted one (`disk::tpm`).
 
 use parking_lot::Mutex;
+use rempart_backup_repository::key::Identity;
 use rempart_proto::agent::v1::GivenKey;
-use rempart_vault::key::Identity;
 use rustix::fs::{MemfdFlags, memfd_create};
 use std::collections::BTreeMap;
 use std::fmt;

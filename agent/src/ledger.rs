@@ -29,6 +29,7 @@ mod journal;
 pub mod migrations;
 pub mod power;
 mod record;
+mod shared;
 #[cfg(test)]
 mod tests;
 
@@ -37,6 +38,7 @@ use migrations::MigrationRecord;
 use power::PowerRecord;
 use record::DesiredMeta;
 pub use record::{InstanceRecord, Record, VolumeRecord};
+pub use shared::SharedLedger;
 
 /// An immutable, cheaply cloned view of the ledger's content.
 #[derive(Debug, Clone, Default)]

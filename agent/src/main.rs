@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, bail};
 use clap::{CommandFactory as _, Parser as _};
-use rempart_agent::admission::Admission;
+use rempart_agent::admission::{Admission, renewal};
 use rempart_agent::backups::Backups;
 use rempart_agent::config::{Arguments, CephArguments, JoinArguments, LOG_FILTER, PROGRAM};
 use rempart_agent::console::Consoles;
@@ -12,27 +12,26 @@ use rempart_agent::disk::image::ImageStore;
 use rempart_agent::disk::local::LocalDisks;
 use rempart_agent::disk::usage;
 use rempart_agent::disk::volumes::Volumes;
-use rempart_agent::execute::{Executor, FirmwareSync, SharedLedger};
-use rempart_agent::fencing::{self, Fencing};
+use rempart_agent::execute::{Executor, FirmwareSync};
 use rempart_agent::gpus::{self, Gpus};
-use rempart_agent::guest_metrics;
 use rempart_agent::identity::{self, Controllers, JoinTokenSource};
-use rempart_agent::join;
 use rempart_agent::layout::DataDir;
-use rempart_agent::ledger::Ledger;
+use rempart_agent::ledger::{Ledger, SharedLedger};
 use rempart_agent::memory::MemoryOffer;
 use rempart_agent::migration::{LibvirtPaths, MigrationContext, Migrations};
 use rempart_agent::networks::Networks;
 use rempart_agent::reconcile::Reconciler;
-use rempart_agent::services::ServiceMonitor;
+use rempart_agent::services::{ServiceMonitor, ServiceStates};
+use rempart_agent::session::fencing::Fencing;
 use rempart_agent::session::introduction::{HelloSource, detect_vcpus, underlay};
 use rempart_agent::session::{self, SessionContext};
 use rempart_agent::stop::StopSender;
-use rempart_agent::telemetry;
+use rempart_agent::uploads::Uploads;
 use rempart_agent::vm::libvirt::Libvirt;
 use rempart_agent::vm::libvirt::counters::CounterReader;
 use rempart_agent::vm::{HostShutdown, Hypervisor};
 use rempart_agent::world::HostContext;
+use rempart_agent::{fencing, guest_metrics, join, telemetry};
 use rempart_daemon::settings::{self, Invocation, SettingsError};
 use rempart_daemon::{log, memory, metrics, signals, systemd};
 use rempart_net::DataPlane;
@@ -164,8 +163,8 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     };
     let admission = Admission::open(data.identity_dir().join("refused"));
     let ledger = SharedLedger::new(Ledger::open(&data.ledger_dir())?.await_confirmation(&boot_id))
-        .with_admission(admission.clone())
-        .with_gpus(Gpus::new(arguments.gpus, "/".into(), data.gpus_dir()));
+        .with_admission(admission.clone());
+    let gpus = Gpus::new(arguments.gpus, "/".into(), data.gpus_dir());
     let host_shutdown = HostShutdown::from_file(arguments.libvirt_guests_file);
     let libvirt = Arc::new(
         Libvirt::connect(&arguments.libvirt_uri)?
@@ -190,7 +189,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let credentials = identity.credentials.clone();
     let notes = identity_dir.join("controllers.json");
     let controllers = Controllers::persisted(arguments.controllers, credentials.clone(), Some(notes));
-    tokio::spawn(identity::keep_certificate(identity, controllers.clone(), admission.clone(), stop.clone()));
+    tokio::spawn(renewal::keep_certificate(identity, controllers.clone(), admission.clone(), stop.clone()));
     tokio::spawn(admission.check_at_startup(controllers.clone()));
     let network = arguments.network.host(host.data.root());
 
@@ -203,9 +202,11 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         directories: arguments.pools,
         ceph: ceph.clone(),
     };
+    let uploads = Uploads::default();
     let consoles = Consoles::new(
         volumes.clone(),
         ledger.clone(),
+        uploads.clone(),
         hypervisor.clone(),
         controllers.clone(),
         networks.clone(),
@@ -224,10 +225,11 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         volumes: volumes.clone(),
         images: host.images.clone(),
         source,
-        backups,
+        backups: Arc::new(backups),
         offered_mib: arguments.disk_mib,
     });
     let fencing = Fencing::new(host.data.clone());
+    let services = ServiceStates::default();
     let executor = Executor {
         host,
         hypervisor: hypervisor.clone(),
@@ -235,17 +237,27 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         image_grace: Duration::from_secs(arguments.image_grace_seconds),
         ledger: ledger.clone(),
         networks: networks.clone(),
+        gpus: gpus.clone(),
+        services: services.clone(),
+        uploads,
     };
     fencing::SubstituteWatches::spawn(executor.clone(), volumes.clone())?;
     fencing::spawn_link_cleaner(ledger.clone(), volumes.clone())?;
     FirmwareSync::spawn(executor.clone())?;
     let (core, notify, observations) =
         Reconciler::new(executor.clone(), Duration::from_secs(arguments.look_every_seconds));
-    ServiceMonitor::spawn(ledger.clone(), hypervisor.clone(), notify.clone())?;
-    Gpus::spawn_monitor(ledger.clone(), hypervisor.clone())?;
+    ServiceMonitor::spawn(services.clone(), ledger.clone(), hypervisor.clone(), notify.clone())?;
+    gpus.clone().spawn_monitor(ledger.clone(), hypervisor.clone())?;
     let (counters, interval) =
         (CounterReader::new(&arguments.libvirt_uri), Duration::from_secs(arguments.sample_seconds));
-    guest_metrics::spawn(counters, interval, ledger.clone(), networks.clone(), controllers.clone())?;
+    guest_metrics::spawn(
+        counters,
+        interval,
+        ledger.clone(),
+        services,
+        networks.clone(),
+        controllers.clone(),
+    )?;
 
     let address = arguments.migration.address(arguments.network.tunnel_address);
     let migration = MigrationSupport {
@@ -285,6 +297,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         migration: Some(migration),
         hypervisor,
         ledger: ledger.clone(),
+        gpus,
     };
     tokio::spawn(consoles.clone().rotate_logs(arguments.serial_log_max_bytes, stop.clone()));
     let introduction = Arc::new(introduction);
@@ -305,8 +318,8 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         consoles,
         stop: stop.clone(),
     };
-    tokio::spawn(fencing::publish_pool_changes(context.clone()));
-    tokio::spawn(fencing::follow_blocklist(context.clone()));
+    tokio::spawn(session::fencing::publish_pool_changes(context.clone()));
+    tokio::spawn(session::fencing::follow_blocklist(context.clone()));
     // Never stopped, so that metrics stay available during shutdown.
     let (_serving, serves) = watch::channel(false);
     if let Some(listener) = metrics_listener {

@@ -43,7 +43,7 @@ use crate::vm::migration::Migrator;
 use error::{MigrationError, Result};
 pub use libvirt_paths::LibvirtPaths;
 use parking_lot::Mutex;
-use rempart_identity::Credentials;
+use rempart_mutual_tls::Credentials;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

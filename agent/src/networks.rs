@@ -22,7 +22,7 @@ mod public_addresses;
 pub use migration::GuestConnections;
 
 use crate::admission::AdmissionState;
-use crate::execute::SharedLedger;
+use crate::ledger::SharedLedger;
 use crate::stop::StopSignal;
 use parking_lot::Mutex;
 use rempart_net::{ConnectionUsage, DataPlane, Error, NatTraffic, Network, Traffic};

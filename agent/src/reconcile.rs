@@ -19,6 +19,7 @@ use crate::ledger::LedgerSnapshot;
 use crate::ledger::power::PowerStep;
 use crate::orphans::{self, Orphans};
 use crate::plan::{self, Action, ButtonPress, Claim, ObjectPlan, Progress};
+use crate::report::scope::RoundScope;
 use crate::report::{self, Observation};
 use crate::stop::StopSignal;
 use crate::vm::HypervisorError;
@@ -44,7 +45,7 @@ use cache::{CacheScan, ImageEviction};
 use lanes::WorkerLanes;
 use repeats::RepeatBackoff;
 use retry::Retries;
-use round_scope::{RoundInput, RoundScope, Schedule};
+use round_scope::{RoundInput, Schedule};
 use workers::{ObjectSteps, SequenceOutcome, StepSequence};
 
 /// Minimum gap after a full round, which coalesces the wake-ups that arrive meanwhile.

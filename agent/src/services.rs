@@ -12,7 +12,7 @@
 //! only one of libvirt's workers; a new configuration is sent before any routine check.
 
 use crate::desired::{Instance, Object, Service};
-use crate::execute::SharedLedger;
+use crate::ledger::SharedLedger;
 use crate::periodic;
 use crate::vm::{Hypervisor, HypervisorError};
 use parking_lot::Mutex;
@@ -98,11 +98,12 @@ pub struct ServiceMonitor {
 impl ServiceMonitor {
     /// Runs until the process exits.
     pub fn spawn(
+        states: ServiceStates,
         ledger: SharedLedger,
         hypervisor: Arc<dyn Hypervisor>,
         notify: Arc<Notify>,
     ) -> std::io::Result<()> {
-        let mut monitor = Self { states: ledger.services().clone(), ..Self::default() };
+        let mut monitor = Self { states, ..Self::default() };
         periodic::spawn("services", TICK, move || {
             loop {
                 let snapshot = ledger.lock().snapshot();

@@ -9,7 +9,7 @@
 //!
 //! Only the ledger's stamp carries over between sessions: each begins with the whole observation and expects the whole desired
 //! state. A controller that vanished or hangs is detected by HTTP/2 keepalive within `identity::KEEPALIVE_INTERVAL` +
-//! `identity::KEEPALIVE_TIMEOUT`, or earlier by the kernel (`rempart_identity::DEAD_PEER_TIMEOUT`); one that responds but no longer
+//! `identity::KEEPALIVE_TIMEOUT`, or earlier by the kernel (`rempart_mutual_tls::DEAD_PEER_TIMEOUT`); one that responds but no longer
 //! reads or acknowledges reports, after [`ACK_TIMEOUT`].
 //!
 //! Invariants: the end of a session never stops a guest; controllers are never dialled in a tight loop; at most
@@ -17,14 +17,13 @@
 
 use crate::console::Consoles;
 use crate::desired::wire as door;
-use crate::execute::SharedLedger;
-use crate::fencing::{self, Fencing};
 use crate::identity::Controllers;
-use crate::ledger::{LedgerError, Removal};
+use crate::ledger::{LedgerError, Removal, SharedLedger};
 use crate::networks::{NetworkReports, Networks};
 use crate::reconcile::Observations;
 use crate::report::{self, Observation};
 use crate::stop::StopSignal;
+use fencing::Fencing;
 use rempart_proto::agent::v1 as wire;
 use rempart_proto::refusal::HostRefusal;
 use std::collections::{BTreeSet, VecDeque};
@@ -37,6 +36,7 @@ use tokio::time::Instant;
 use tonic::{Status, Streaming};
 
 mod dial;
+pub mod fencing;
 pub mod introduction;
 mod successor;
 #[cfg(test)]

@@ -6,8 +6,8 @@
 use crate::desired::{Presence, Upload};
 use crate::disk::driver::VolumeDriver;
 use crate::disk::nbd;
-use crate::execute::SharedLedger;
 use crate::layout::DataDir;
+use crate::ledger::SharedLedger;
 use parking_lot::{Condvar, Mutex};
 use rempart_block_stream::{BLOCK_BYTES, Checksum, Decoder, FormatError, HEADER_BYTES, Record};
 use rempart_nbd::MetaContext;
@@ -99,6 +99,7 @@ impl Uploads {
 /// An upload into one volume. All calls block.
 pub(crate) struct VolumeUpload<'a> {
     pub(crate) ledger: &'a SharedLedger,
+    pub(crate) uploads: &'a Uploads,
     pub(crate) data: &'a DataDir,
     pub(crate) volume: Uuid,
     pub(crate) driver: &'a dyn VolumeDriver,
@@ -117,7 +118,7 @@ impl VolumeUpload<'_> {
 
     /// Writes the `length` bytes of records in `body`, and flushes them.
     pub(crate) fn write(&self, body: &mut impl Read, length: u64) -> Result<(), UploadError> {
-        let lock = self.ledger.uploads().lock(self.volume)?;
+        let lock = self.uploads.lock(self.volume)?;
         let mut decoder = Decoder::new(length, self.check_stage(&Upload::Open)?);
         if !matches!(self.driver.observe(), Ok(Some(_))) {
             return Err(UploadError::NotReady);
@@ -152,8 +153,7 @@ impl VolumeUpload<'_> {
 
     /// Reads the whole volume, and records its checksum. Gives up as soon as the ledger no longer asks for a comparison with `expected`.
     pub(crate) fn verify(&self, expected: &str) -> Result<(), UploadError> {
-        let (lock, stage) =
-            (self.ledger.uploads().lock(self.volume)?, Upload::Verifying(expected.to_owned()));
+        let (lock, stage) = (self.uploads.lock(self.volume)?, Upload::Verifying(expected.to_owned()));
         let size_bytes = self.check_stage(&stage)?;
         let image = self.driver.open().map_err(io::Error::other)?;
         let mut checksum = Checksum::default();

@@ -13,11 +13,11 @@ use rempart_agent::desired::VolumeLimits;
 use rempart_agent::disk::source::DiskSource;
 use rempart_agent::disk::volume;
 use rempart_agent::disk::volume_path::VolumePath;
-use rempart_agent::gpus::PciFunction;
 use rempart_agent::keys::VolumeKey;
 use rempart_agent::layout::DataDir;
 use rempart_agent::vm::definition::SLOTS;
 use rempart_agent::vm::libvirt::Libvirt;
+use rempart_agent::vm::pci_function::PciFunction;
 use rempart_agent::vm::{
     Acceleration, AttachedDevices, Domain, Firmware, Guest, GuestDisk, GuestGpu, Hypervisor, HypervisorError,
     OffCause,

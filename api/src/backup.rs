@@ -235,7 +235,6 @@ impl Default for ScheduleSpec {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ScheduleStatus {
     /// State and history.
     #[serde(flatten)]

@@ -1,12 +1,14 @@
 //! Provider `rempart.billing`: what tenants owe for their usage, by the operator's prices. Rempart issues no invoices.
 
 mod budget;
+mod grouping;
 mod money;
 mod month;
 mod prices;
 mod statement;
 
 pub use budget::{BudgetSpec, BudgetStatus, CostChange, DEFAULT_WARNING_PERCENT};
+pub use grouping::Grouping;
 pub use money::Amount;
 pub use month::Month;
 pub use prices::{

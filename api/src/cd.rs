@@ -47,7 +47,6 @@ pub fn image(tenant: &str, value: &str) -> Option<Urn> {
 /// Request body of `attach-cd`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct AttachCd {
     /// Name of the ISO image, as for a launch.
     pub image: String,
@@ -59,7 +58,6 @@ pub struct AttachCd {
 /// Request body of `eject-cd`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct EjectCd {
     /// Selects the second drive.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]

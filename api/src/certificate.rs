@@ -11,7 +11,6 @@ use crate::{Status, Timestamp};
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct CertificateSpec {
     /// Up to 100 DNS names, without wildcards, for which the cloud orders and renews the certificate. They must resolve to a public
     /// load balancer that uses the certificate and serves HTTP on port 80.
@@ -31,7 +30,6 @@ pub struct CertificateSpec {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct CertificateStatus {
     /// State and history.
     #[serde(flatten)]

@@ -9,6 +9,9 @@ use crate::gpu::{InstanceGpus, SkuGpus};
 use crate::rescue::RescueStatus;
 use crate::{Reference, Status, Timestamp, empty_as_absent};
 
+/// Maximum number of NICs of an instance.
+pub const MAX_NICS: usize = 16;
+
 /// An instance size.
 #[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -65,7 +65,6 @@ pub struct DryRunAnswer {
 
 /// The results of a dry run of writes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct DryRunReport {
     /// One result per write, in the same order.
     pub answers: Vec<Verdict>,

@@ -13,7 +13,6 @@ use crate::network::{Direction, Icmp, IpVersion, Protocol, SecurityGroupStatus};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "SecurityGroupStatus")]
-#[non_exhaustive]
 pub struct EffectiveGroupStatus {
     /// The fields that SECA defines.
     #[serde(flatten)]

@@ -25,7 +25,6 @@ pub const GROUP_HINT: &str = "rempart.network/anti-affinity-group";
 /// The rules for the traffic of all guests. Every switch is off on an installation that was created before release 0.4.0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct NetworkPolicy {
     /// Whether guests reach the internet from their host's own address, on hosts without a provider interface.
     pub host_uplink: bool,
@@ -54,7 +53,6 @@ impl NetworkPolicy {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[non_exhaustive]
 pub struct NetworkPolicyChange {
     /// Lets guests use their host's own uplink. This also sets `closeServers`.
     pub host_uplink: Option<bool>,
@@ -69,7 +67,6 @@ pub struct NetworkPolicyChange {
 /// The network policy, and its effect.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct FleetNetwork {
     /// The policy in force.
     pub policy: NetworkPolicy,
@@ -86,7 +83,6 @@ pub struct FleetNetwork {
 /// The external access of one host's guests.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct HostAccess {
     /// Name of the host.
     pub name: String,
@@ -107,7 +103,6 @@ pub struct HostAccess {
 /// A host's part in a network check.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum CheckState {
     /// The host has not taken part: it was unreachable, has joined since, or has an agent before release 0.4.0.
     #[default]
@@ -126,7 +121,6 @@ pub enum CheckState {
 
 /// A test that has failed on a host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct CheckFailure {
     /// The test: `tunnel`, `mtu`, `migration`, `gateway`, `dns` or `provider-network`.
     pub test: String,

@@ -34,7 +34,6 @@ pub fn smbios_uuid(extensions: &StringMap) -> Option<Uuid> {
 /// A set of virtual devices.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum HardwareProfile {
     /// Disks and NICs are virtio devices, which are the fastest.
     #[default]
@@ -114,7 +113,6 @@ pub struct LeftoverHardware {
 
 /// The response to `GET /providers/rempart.console/v1/{path of the instance}/guest/password`.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct InitialPassword {
     /// The password that cloudbase-init sets at the first boot.
     pub password: String,

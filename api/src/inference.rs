@@ -19,7 +19,6 @@ pub use selection::{SelectionError, select_file, select_parts};
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ModelSpec {
     /// URL of a model hub with the Hugging Face API; immutable. Without it, the model waits for an upload.
     #[schemars(length(min = 1, max = 256))]
@@ -66,7 +65,6 @@ impl std::fmt::Debug for HubToken {
 /// Status of a model.
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct ModelStatus {
     /// State and history.
     #[serde(flatten)]
@@ -82,7 +80,6 @@ pub struct ModelStatus {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ModelFile {
     /// SHA-256 in hexadecimal digits.
     pub sha256: String,
@@ -106,7 +103,6 @@ pub struct ModelFile {
 /// The purpose of a model.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum ModelTask {
     /// Text generation.
     #[default]

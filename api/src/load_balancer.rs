@@ -7,12 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Reference, Status, StringMap};
 
+/// Maximum number of ports of a load balancer.
+pub const MAX_FRONTENDS: usize = 50;
+
 /// Desired state of a load balancer for TCP, UDP, HTTP and HTTPS.
 #[field_rules]
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct LoadBalancerSpec {
     /// The NIC whose addresses clients connect to; immutable. No instance may use it. A public IP on it makes the
     /// balancer public.
@@ -33,7 +35,6 @@ pub struct LoadBalancerSpec {
 
 /// A port of a load balancer, and the destination of its connections.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct Frontend {
     /// The port that clients connect to. It may appear once for each protocol.
     #[schemars(range(min = 1, max = 65535))]
@@ -52,7 +53,6 @@ pub struct Frontend {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct HttpSettings {
     /// Up to 20 certificates of the same workspace, with which the frontend serves HTTPS. A client gets the one for the name that it
     /// asks for, or else the first.
@@ -74,7 +74,6 @@ pub struct HttpSettings {
 /// The requests of an HTTP or HTTPS frontend that have members of their own. A route needs a host, a path, or both.
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct HttpRoute {
     /// A host name, in any case. `*.example.eu` matches every name below `example.eu`.
     #[schemars(length(min = 1, max = 253))]
@@ -163,7 +162,6 @@ impl Frontend {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[allow(missing_docs)]
-#[non_exhaustive]
 pub enum PortMode {
     #[default]
     Tcp,
@@ -224,7 +222,6 @@ impl FrontendProtocol {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct FrontendTarget {
     /// Up to 1000 NICs in the balancer's network. A member that is removed keeps its established TCP connections.
     #[schemars(length(max = 1000), extend("x-reference" = ["nic"]))]
@@ -259,7 +256,6 @@ pub struct FrontendTarget {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs)]
-#[non_exhaustive]
 pub enum BalancingAlgorithm {
     RoundRobin,
 }
@@ -276,7 +272,6 @@ pub enum ProxyProtocol {
 /// A health check that opens a TCP connection to each member, also for a UDP frontend. It needs no security group rule.
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct HealthCheck {
     /// Seconds between two checks.
     #[schemars(range(min = 1, max = 86400))]
@@ -324,7 +319,6 @@ impl Default for HealthCheck {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[allow(missing_docs)]
-#[non_exhaustive]
 pub enum HealthCheckType {
     Connect,
 }
@@ -332,7 +326,6 @@ pub enum HealthCheckType {
 /// Status of a load balancer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct LoadBalancerStatus {
     /// State and history.
     #[serde(flatten)]
@@ -364,7 +357,6 @@ pub struct LoadBalancerStatus {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct MemberStatus {
     /// The position of the frontend in the spec, from 0.
     pub frontend: usize,
@@ -386,7 +378,6 @@ pub struct MemberStatus {
 /// The state of a member.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum MemberState {
     /// The member passes its health check.
     Healthy,

@@ -89,7 +89,6 @@ pub struct InstanceMetricsList {
 
 /// The tokens that a model endpoint has processed since its instance was created.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct TokenUsage {
     /// The time of the counts. Absent if the endpoint reports none: it has no keys, is starting, or has an image of release 0.4.0.
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -101,7 +100,6 @@ pub struct TokenUsage {
 /// The tokens of one API key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct KeyUsage {
     /// Name of the key.
     pub name: String,

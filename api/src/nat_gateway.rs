@@ -11,7 +11,6 @@ use crate::{Reference, Status};
 #[field_rules]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct NatGatewaySpec {
     /// The NIC that places the gateway in a network; immutable. It must have no public IP, and no other user.
     #[reference(Nic, Strong, exclusive, fixed)]
@@ -34,7 +33,6 @@ pub struct NatGatewaySpec {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct NatGatewayStatus {
     /// State and history.
     #[serde(flatten)]

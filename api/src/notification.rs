@@ -13,7 +13,6 @@ pub const SECRET_PREFIX: &str = "whsec_";
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct NotificationChannelSpec {
     /// The e-mail address; immutable. It gets only a confirmation code until that is entered. Excludes `url`.
     #[schemars(length(min = 1, max = 254))]
@@ -48,7 +47,6 @@ impl std::fmt::Debug for SigningSecret {
 /// A group of events to which a channel can subscribe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 #[allow(missing_docs)]
 pub enum Topic {
     Failover,
@@ -62,7 +60,6 @@ pub enum Topic {
 /// The language of a channel's messages.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 #[allow(missing_docs)]
 pub enum MessageLanguage {
     #[default]
@@ -73,7 +70,6 @@ pub enum MessageLanguage {
 /// Status of a notification channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct NotificationChannelStatus {
     /// State and history.
     #[serde(flatten)]
@@ -88,7 +84,6 @@ pub struct NotificationChannelStatus {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Notification {
     /// A unique id, which is the same in every attempt.
     pub id: String,
@@ -125,7 +120,6 @@ pub struct AffectedResource {
 /// The state of a notification's delivery.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum DeliveryState {
     /// The notification is queued for its first attempt or a retry.
     #[default]
@@ -143,7 +137,6 @@ pub enum DeliveryState {
 /// Request body of `confirm-address`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct ConfirmAddress {
     /// The code that was sent to the address.
     pub code: String,
@@ -152,5 +145,4 @@ pub struct ConfirmAddress {
 /// Request body of `send-test`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct SendTest {}

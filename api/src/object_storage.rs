@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Status, Timestamp};
 
+/// The member of an S3 account's status that holds its secret key. Clients keep it out of definitions and from assistants.
+pub const SECRET_KEY: &str = "secretKey";
+
 /// Name of the provider of the routes that SECA's extension lacks.
 pub const PROVIDER: &str = "rempart.objectstorage";
 /// Path of an account's buckets.
@@ -23,7 +26,6 @@ pub const MAX_KEYS: usize = 2;
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ObjectGatewaySpec {
     /// The URL at which tenants use S3, without a path. Guests can reach it only if it does not serve the admin API.
     #[schemars(length(min = 1, max = 255))]
@@ -65,7 +67,6 @@ impl ObjectGatewaySpec {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ObjectGatewayStatus {
     /// State and history.
     #[serde(flatten)]
@@ -89,7 +90,6 @@ pub struct ObjectGatewayStatus {
 /// The health of the object gateway.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum GatewayHealth {
     /// The current spec has not been checked yet.
     #[default]
@@ -106,7 +106,6 @@ pub enum GatewayHealth {
 #[field_rules]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ObjectStorageAccountSpec {
     /// The limit on the total size of the objects in GB (GiB), 1..1000000; defaults to 100. Only the used size is charged.
     #[schemars(range(min = 1, max = 1_000_000))]
@@ -132,7 +131,6 @@ impl Default for ObjectStorageAccountSpec {
 #[serde_with::skip_serializing_none]
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ObjectStorageAccountStatus {
     /// State and history.
     #[serde(flatten)]
@@ -165,7 +163,6 @@ impl std::fmt::Debug for ObjectStorageAccountStatus {
 /// An access key of an account, without its secret.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct AccessKey {
     /// The access key ID.
     pub access_key: String,
@@ -178,7 +175,6 @@ pub struct AccessKey {
 /// The contents of an account.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct AccountUsage {
     /// The total size of the objects, with their old versions and the parts of unfinished uploads. Each counts as at least 4 KiB.
     pub bytes: u64,
@@ -191,13 +187,11 @@ pub struct AccountUsage {
 /// Request to add an access key to an account. The earlier key works until it is revoked.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct RotateAccessKey {}
 
 /// Request to revoke an access key of an account.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[non_exhaustive]
 pub struct RevokeAccessKey {
     /// The access key ID.
     #[schemars(length(min = 1, max = 128))]
@@ -207,12 +201,10 @@ pub struct RevokeAccessKey {
 /// Request to delete an account with all its buckets and objects. Nothing is deleted while a bucket with object lock has objects.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct PurgeAccount {}
 
 /// The buckets of an account, as the gateway has them now.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct BucketList {
     /// The buckets, by name.
     pub items: Vec<Bucket>,
@@ -222,7 +214,6 @@ pub struct BucketList {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Bucket {
     /// The name, which is unique only within the account.
     pub name: String,
@@ -237,7 +228,6 @@ pub struct Bucket {
 /// Request to create a private bucket.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[non_exhaustive]
 pub struct CreateBucket {
     /// The name: 3 to 63 lower-case letters, digits, hyphens and dots.
     #[schemars(length(min = 3, max = 63))]
@@ -259,7 +249,6 @@ pub fn is_bucket_name(name: &str) -> bool {
 #[serde_with::skip_serializing_none]
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ClientSettings {
     /// Environment variables for a POSIX shell, which the AWS CLI, the AWS SDKs and Terraform read.
     pub env: String,

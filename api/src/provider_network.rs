@@ -20,7 +20,6 @@ pub const DEFAULT_MTU: u32 = 1500;
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ProviderNetworkSpec {
     /// The interface that leads to the network on every host: a Linux bridge or, with `vlan`, also a NIC or a bond. If it is absent,
     /// only the hosts in `hostInterfaces` have the network.
@@ -61,7 +60,6 @@ pub struct ProviderNetworkSpec {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ProviderNetworkGrant {
     /// Name of the tenant.
     #[schemars(length(min = 1, max = 64))]
@@ -84,7 +82,6 @@ pub struct ProviderNetworkGrant {
 /// Status of a provider network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ProviderNetworkStatus {
     /// State and history.
     #[serde(flatten)]
@@ -100,7 +97,6 @@ pub struct ProviderNetworkStatus {
 
 /// An obstacle between some hosts and a provider network.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct ProviderNetworkProblem {
     /// Names of the hosts.
     pub hosts: Vec<String>,
@@ -112,7 +108,6 @@ pub struct ProviderNetworkProblem {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ProviderNetworkOffer {
     /// Name of the provider network.
     pub name: String,

@@ -12,7 +12,6 @@ pub const DEFAULT_IMAGE: &str = "rescue";
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[non_exhaustive]
 pub struct Rescue {
     /// Name of the ISO image, as for a launch; defaults to `rescue`.
     pub image: Option<String>,
@@ -27,7 +26,6 @@ pub struct Rescue {
 /// Request body of `unrescue`. The guest is restarted if it was running before the rescue and still is; otherwise it is stopped.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Unrescue {}
 
 /// The rescue system of an instance.

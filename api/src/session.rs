@@ -13,6 +13,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::Timestamp;
 
+/// Maximum number of tenants that a session lists.
+pub const MAX_LISTED_TENANTS: usize = 100;
+
 /// Path of the current session: GET, POST and DELETE.
 pub const PATH: &str = "/session";
 

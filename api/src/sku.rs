@@ -10,7 +10,6 @@ pub const DEFAULT: &str = "rempart.catalogue/default";
 
 /// Status of a SKU.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct SkuStatus {
     /// Whether clients use this SKU when the user names none. It depends on the tenant in the request's path.
     pub default: bool,

@@ -26,7 +26,6 @@ pub struct SshKeySpec {
 
 /// Status of an SSH key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct SshKeyStatus {
     /// State and history.
     #[serde(flatten)]
@@ -37,7 +36,6 @@ pub struct SshKeyStatus {
 
 /// The reason why text is not exactly one usable public key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum InvalidPublicKey {
     /// Another format.
     #[error(transparent)]

@@ -99,7 +99,6 @@ pub struct BlockStorageStatus {
 // A separate type, because a new field would break struct literals of the released `BlockStorageStatus`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "BlockStorageStatus")]
-#[non_exhaustive]
 pub struct VolumeStatus {
     /// State, size and attachment.
     #[serde(flatten)]

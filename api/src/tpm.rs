@@ -14,7 +14,6 @@ pub const NEW: &str = "new";
 /// The response to `GET /providers/rempart.storage/v1/{path of the snapshot}/tpm`. `Debug` omits its content.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct TpmState {
     /// swtpm's state file, `tpm2-00.permall`, in base64. It unlocks whatever the guest has sealed to its TPM.
     pub state: String,

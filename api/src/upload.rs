@@ -15,7 +15,6 @@ pub const BLOCKS: &str =
 /// Request body of `checkpoint-upload`: the point at which an upload can resume.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[non_exhaustive]
 pub struct UploadCheckpoint {
     /// The bytes of the volume that have been written, zeroes included. The size of the volume ends the upload, and starts its verification.
     pub position_bytes: u64,
@@ -38,7 +37,6 @@ impl UploadCheckpoint {
 /// The state of an upload.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum UploadState {
     /// The volume accepts blocks, once an instance has given it a host.
     #[default]
@@ -59,7 +57,6 @@ pub enum UploadState {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct VolumeUpload {
     /// The state.
     pub state: UploadState,

@@ -218,7 +218,6 @@ impl Workflow {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[non_exhaustive]
 pub struct CreateNetwork {
     /// Name of the network SKU; defaults to the default one.
     pub sku: Option<String>,
@@ -231,7 +230,6 @@ pub struct CreateNetwork {
 /// Request body of `attach-nic`: an existing NIC, or the settings of a new one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[non_exhaustive]
 pub struct AttachNic {
     /// Name of the NIC, which is created if it does not exist; defaults to a free name that begins with the instance's.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -243,7 +241,6 @@ pub struct AttachNic {
 /// Request body of `detach-nic`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[non_exhaustive]
 pub struct DetachNic {
     /// Name of the NIC. It is kept, with its addresses.
     pub nic: String,
@@ -253,7 +250,6 @@ pub struct DetachNic {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[non_exhaustive]
 pub struct MoveAddress {
     /// Name of the instance whose primary NIC gets the address.
     pub instance: Option<String>,
@@ -264,7 +260,6 @@ pub struct MoveAddress {
 /// Writes that are applied in order, all or none. Each sees the preceding ones.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Batch {
     /// 1 to 1000 items.
     #[schemars(length(min = 1, max = 1000))]
@@ -275,7 +270,6 @@ pub struct Batch {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[non_exhaustive]
 pub struct BatchWrite {
     /// Path of the resource: `/providers/...`.
     pub path: String,
@@ -306,7 +300,6 @@ pub enum Mode {
 /// The changes that a workflow or batch made, or would make.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Plan {
     /// Identifies these changes to these resources. Pass it as `?plan=` to carry out exactly what a dry run listed.
     pub id: String,
@@ -333,7 +326,6 @@ impl Plan {
 /// An item of a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "PlannedChange")]
-#[non_exhaustive]
 pub struct Change {
     /// The effect on the resource.
     pub action: ChangeAction,

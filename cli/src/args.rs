@@ -6,16 +6,17 @@ pub(crate) mod suggestions;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
+use crate::commands::resources::args::{Delete, Explain, Get};
 use crate::commands::{
     apply, audit, cd, change, cluster, console, context, create, dependence, export, failover, fleet,
     hardware, host, image, import, launch, mcp, migration, model, net, password, power, protection,
     public_ip, rebuild, rescue, resize, security_group, sovereignty, ssh, ssh_key, volume, web,
 };
 use crate::plumbing::argument;
+use crate::plumbing::config::ContextOverrides;
 use crate::plumbing::kinds::KindName;
 use crate::plumbing::listing::ListOptions;
 use crate::plumbing::screen::Format;
-use crate::plumbing::session::ContextOverrides;
 use crate::plumbing::workflow::InstanceArgs;
 use nouns::Invocation;
 
@@ -323,103 +324,6 @@ pub(crate) struct ListArgs {
     pub(crate) watch: bool,
     #[command(flatten)]
     pub(crate) listing: ListOptions,
-}
-
-/// Arguments of `get`.
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Examples: rempart get vm web-1 -o yaml > web-1.yaml
-          rempart get image tenants/public/images/debian")]
-pub(crate) struct Get {
-    /// Resource kind
-    #[arg(ignore_case = true)]
-    pub(crate) kind: KindName,
-    #[command(flatten)]
-    pub(crate) args: GetArgs,
-}
-
-/// Arguments of `get` after the kind.
-#[derive(Debug, clap::Args)]
-pub(crate) struct GetArgs {
-    /// Resource names; omit them to list all
-    #[arg(value_name = "NAME", value_parser = argument::target)]
-    pub(crate) names: Vec<String>,
-    /// Filter by labels
-    #[arg(short = 'l', long, value_name = "LABELS", conflicts_with = "names")]
-    pub(crate) selector: Option<String>,
-    #[command(flatten)]
-    pub(crate) listing: ListOptions,
-}
-
-/// Arguments of `explain`.
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Example: rempart explain vm web-1
-
-With -o json or yaml, prints the server's response; its conditions are the state history, newest first.")]
-pub(crate) struct Explain {
-    /// Resource kind
-    #[arg(ignore_case = true)]
-    pub(crate) kind: KindName,
-    #[command(flatten)]
-    pub(crate) args: ExplainArgs,
-}
-
-/// Arguments of `explain` after the kind.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ExplainArgs {
-    /// Resource name
-    #[arg(value_parser = argument::target)]
-    pub(crate) name: String,
-}
-
-/// Arguments of `delete`.
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Example: rempart delete volume data old-data --yes
-
-Asks for confirmation; without a terminal, --yes is required.
-
-To delete an instance together with its volumes, use rempart remove NAME.")]
-pub(crate) struct Delete {
-    /// Resource kind
-    #[arg(ignore_case = true)]
-    pub(crate) kind: KindName,
-    #[command(flatten)]
-    pub(crate) args: DeleteArgs,
-}
-
-/// Arguments of `delete` after the kind.
-#[derive(Debug, clap::Args)]
-pub(crate) struct DeleteArgs {
-    /// Resource names
-    #[arg(value_name = "NAME", required = true, value_parser = argument::target)]
-    pub(crate) names: Vec<String>,
-    #[command(flatten)]
-    pub(crate) consent: Consent,
-    #[command(flatten)]
-    pub(crate) dry_run: crate::plumbing::workflow::DryRunOption,
-    #[command(flatten)]
-    pub(crate) wait_options: WaitOptions,
-}
-
-/// The confirmation option of irreversible commands.
-#[derive(Debug, Clone, Copy, clap::Args)]
-pub(crate) struct Consent {
-    /// Do not ask for confirmation
-    #[arg(short, long)]
-    pub(crate) yes: bool,
-}
-
-/// The options of commands that wait for completion.
-#[derive(Debug, Clone, Copy, clap::Args)]
-pub(crate) struct WaitOptions {
-    /// Do not wait for completion
-    #[arg(long)]
-    pub(crate) no_wait: bool,
-    /// Maximum time to wait (default: no limit)
-    #[arg(long, value_name = "SECONDS", value_parser = argument::seconds)]
-    pub(crate) timeout: Option<u64>,
 }
 
 #[cfg(test)]

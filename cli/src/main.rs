@@ -33,7 +33,7 @@ fn main() -> ExitCode {
         Err(error) => {
             let line: Vec<String> =
                 std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
-            screen.set_scope(ScopeOptions::from_command_line(&line));
+            screen.set_scope(ScopeOptions::from_command_line(&line, Args::command));
             return match suggestions::for_parse_error(&error, &line)
                 .or_else(|| suggestions::abridged(&error, &line))
             {
@@ -43,7 +43,7 @@ fn main() -> ExitCode {
         }
     };
     screen.format = args.global.output;
-    screen.set_scope(ScopeOptions::of(&args.global.overrides()));
+    screen.set_scope(ScopeOptions::of(&args.global.overrides(), Args::command));
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return finish(&screen, Err(Failure::failed(format!("cannot start: {error}")))),
@@ -197,7 +197,7 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
         Command::Model(model::Command::Upload(upload)) => model::upload(&open()?, upload).await,
         Command::Volume(command) => volume::run(&open()?, command).await,
         Command::Image(image::Command::Upload(upload)) => {
-            let disk = image::open(screen, upload)?;
+            let disk = image::open(screen, upload, commands::import::appliance_notes)?;
             image::run(&open()?, upload, &disk).await
         }
         Command::Image(image::Command::Pull(pull)) => image::pull::run(&open()?, pull).await,

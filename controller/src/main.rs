@@ -1,6 +1,5 @@
 //! `rempart-controller`.
 
-mod restoring;
 mod setup;
 
 use std::fs;
@@ -13,17 +12,18 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use clap::CommandFactory as _;
 use rempart_controller::auth::TokenAudience;
+use rempart_controller::backup;
 use rempart_controller::config::{
     BackupArgs, BackupKey, Cli, Command, InitArgs, JoinArgs, JoinTokenOptions, PROGRAM, TokenArgs, TokenKind,
     VolumeKey,
 };
+use rempart_controller::leader::downloads::decompressor;
 use rempart_controller::pki::token::{JoinScope, mint};
 use rempart_controller::pki::{self, ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME};
-use rempart_controller::{backup, decompressor};
 use rempart_daemon::log::LogSettings;
 use rempart_daemon::settings::{self, Invocation, SettingsError, Sources};
 use rempart_daemon::{files, log, memory};
-use rempart_identity::{Identity, WebTls};
+use rempart_mutual_tls::{Identity, WebTls};
 
 /// Default log filter, unless REMPART_LOG is set. openraft logs its internals, and warns of every heartbeat to an unreachable peer;
 /// our adapter logs the useful part once.
@@ -92,7 +92,7 @@ fn command(cli: Cli, sources: &Sources) -> anyhow::Result<()> {
         Command::BackupKey(arguments) => backup_key(&arguments),
         Command::Backup(arguments) => backup(arguments),
         Command::Recover(arguments) => setup::recover(&arguments),
-        Command::Restore(arguments) => restoring::restore(arguments),
+        Command::Restore(arguments) => setup::restore(arguments),
         Command::VolumeKey(arguments) => volume_key(&arguments),
         Command::Run(settings) => {
             settings.check().map_err(|fault| invalid(sources, fault))?;

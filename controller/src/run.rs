@@ -11,6 +11,7 @@ mod background;
 mod core;
 mod exposure;
 mod internal;
+mod leader_tasks;
 mod services;
 mod serving;
 

@@ -1,4 +1,4 @@
-//! `setup`, `join` and `recover` on a server with the Debian package: keys, settings, service, and the operator's next steps.
+//! `setup`, `join`, `recover` and `restore` on a server with the Debian package: keys, settings, service, and the operator's next steps.
 //!
 //! ```text
 //!   setup: check ── new keys ──────────┐
@@ -10,6 +10,9 @@
 mod next_steps;
 mod options;
 mod recover;
+mod restore;
+
+pub(crate) use restore::restore;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -21,15 +24,16 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use clap::CommandFactory as _;
-use rempart_controller::config::host_of;
-use rempart_controller::config::{Cli, Command, JoinArgs, PROGRAM, RunArgs, ServerOptions, SetupArgs};
+use rempart_controller::backup::recovery::RecoveryKit;
+use rempart_controller::config::{
+    Cli, Command, JoinArgs, PROGRAM, RunArgs, ServerOptions, SetupArgs, host_of,
+};
 use rempart_controller::pki::{self, ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME, RollbackGuard};
-use rempart_controller::recovery::RecoveryKit;
 use rempart_controller::store::embedded;
 use rempart_daemon::provision::{self, Preflight};
 use rempart_daemon::settings::{self, Invocation};
-use rempart_identity::file::{write_public, write_secret};
-use rempart_identity::{JoinToken, WebTls};
+use rempart_mutual_tls::file::{write_public, write_secret};
+use rempart_mutual_tls::{JoinToken, WebTls};
 use toml::{Table, Value};
 
 pub(super) use recover::recover;
@@ -93,9 +97,7 @@ pub(super) fn join(arguments: &JoinArgs) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let dir = ClusterDir::new(CLUSTER_DIR);
     let joined = runtime.block_on(pki::join(&dir, &token, Some(&internal.to_string()), timeout))?;
-    let url = Some(joined.public_url).filter(|url| !url.is_empty());
-    let public_name = url.as_deref().and_then(host_of).map(str::to_owned);
-    let settings = default_settings(joined.replica_id, internal, public_name.as_deref());
+    let settings = default_settings(joined.replica_id, internal, host_of(&joined.public_url));
     write(server, settings, "rempart-controller join")?;
     let installed = self::installed()?.context("the configuration file has disappeared")?;
     start(&installed)?;
@@ -221,7 +223,7 @@ fn unspecified_address(like: IpAddr) -> IpAddr {
 }
 
 /// Whether the operator's certificate and key can be served.
-fn tls_files(server: &ServerOptions) -> Result<(), rempart_identity::web::WebTlsError> {
+fn tls_files(server: &ServerOptions) -> Result<(), rempart_mutual_tls::web::WebTlsError> {
     match (&server.certificate, &server.key) {
         (Some(certificate), Some(key)) => WebTls::read(certificate, key).map(drop),
         _ => Ok(()),

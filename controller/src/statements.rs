@@ -12,8 +12,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::Stream;
+use rempart_api::billing::Grouping;
 use rempart_api::billing::{CurrentPrices, ExportFormat, Month, Statement};
-use rempart_model::{Grouping, Rater, State, Summary, Tariff};
+use rempart_model::{Rater, State, Summary, Tariff};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 use uuid::Uuid;

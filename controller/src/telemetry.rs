@@ -23,6 +23,7 @@ use crate::store::projection::{Health, Projection};
 pub mod exposure;
 mod failover;
 pub mod hosts;
+pub(crate) mod instance_metrics;
 mod migrations;
 pub mod server;
 mod sockets;

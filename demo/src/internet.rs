@@ -8,28 +8,21 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::Context as _;
-use rempart_lab::{ExternalNetwork, Forwarder, ROUTER, free_port, write_secret};
-use serde_json::json;
+use rempart_lab::pebble::{self, CERTIFICATE_FILE, MANAGEMENT_ADDRESS};
+use rempart_lab::{ExternalNetwork, Forwarder, ROUTER, free_port};
 
 use crate::{infrastructure, processes};
 
 /// The domain under which every public address has a name, such as `203-0-113-65.demo.test`.
 const DOMAIN: &str = "demo.test";
-const MANAGEMENT_ADDRESS: &str = "127.0.0.1:999";
 const PORT_FILE: &str = "pebble.port";
 const PROCESSES: [&str; 3] = ["dnsmasq", "pebble", "pebble-forwarder"];
 
 /// Writes the authority's configuration, which the controllers need before it runs.
 pub(crate) fn prepare(dir: &Path) -> anyhow::Result<()> {
-    let (own, port) = (rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?, free_port()?);
-    let config = json!({ "pebble": {
-        "listenAddress": format!("127.0.0.1:{port}"), "managementListenAddress": MANAGEMENT_ADDRESS,
-        "httpPort": 80, "tlsPort": 443, "certificate": "pebble.pem", "privateKey": "pebble.key",
-    } });
-    write_secret(&dir.join("pebble.key"), &own.signing_key.serialize_pem())?;
-    let files =
-        [("pebble.pem", own.cert.pem()), ("pebble.json", config.to_string()), (PORT_FILE, port.to_string())];
-    Ok(files.into_iter().try_for_each(|(name, text)| fs::write(dir.join(name), text))?)
+    let port = free_port()?;
+    pebble::prepare(dir, port, None)?;
+    Ok(fs::write(dir.join(PORT_FILE), port.to_string())?)
 }
 
 fn port(dir: &Path) -> Option<u16> {
@@ -39,29 +32,21 @@ fn port(dir: &Path) -> Option<u16> {
 /// Gives a controller the authority, unless an earlier release has started this demo without one.
 pub(crate) fn configure_controller(dir: &Path, controller: &mut Command) {
     if let Some(port) = port(dir) {
-        controller
-            .env("REMPART_ACME_DIRECTORY", format!("https://127.0.0.1:{port}/dir"))
-            .env("REMPART_ACME_CA_FILE", dir.join("pebble.pem"));
+        controller.envs(pebble::controller_settings(dir, port));
     }
 }
 
 /// Starts the services without waiting for them. The external network must exist.
 pub(crate) fn start(dir: &Path) -> anyhow::Result<()> {
-    let outside = |line: String| {
-        let mut command = Command::new("nsenter");
-        command
-            .arg(format!("--net={}", ExternalNetwork::attach(dir).namespace().display()))
-            .args(line.split(' '))
-            .current_dir(dir);
-        command
-    };
     // The network has no way out, so all other names do not exist.
-    let resolver = outside(format!(
-        "/usr/sbin/dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts --address=/#/ --synth-domain={DOMAIN},203.0.113.0/24"
-    ));
+    let resolver = pebble::command(
+        dir,
+        &format!(
+            "/usr/sbin/dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts --address=/#/ --synth-domain={DOMAIN},203.0.113.0/24"
+        ),
+    );
     // Pebble generates its keys at startup, which must not take processor time from the guests.
-    let mut authority = outside(format!("nice pebble -config pebble.json -dnsserver {ROUTER}:53"));
-    authority.envs([("PEBBLE_VA_NOSLEEP", "1"), ("PEBBLE_WFE_NONCEREJECT", "0")]);
+    let authority = pebble::command(dir, &format!("nice pebble -config pebble.json -dnsserver {ROUTER}:53"));
     let mut forwarder = Command::new(std::env::current_exe()?);
     forwarder.arg("--dir").arg(dir).arg("forward-authority");
     PROCESSES
@@ -82,7 +67,7 @@ pub(crate) fn forward(dir: &Path) -> anyhow::Result<()> {
 /// Saves the root certificate, with which clients verify the automatic certificates, as `ca.pem`.
 pub(crate) async fn save_root_certificate(dir: &Path) -> anyhow::Result<()> {
     let fetch = format!(
-        "curl -fsS --noproxy * --cacert {0}/pebble.pem -o {0}/ca.pem https://{MANAGEMENT_ADDRESS}/roots/0",
+        "curl -fsS --noproxy * --cacert {0}/{CERTIFICATE_FILE} -o {0}/ca.pem https://{MANAGEMENT_ADDRESS}/roots/0",
         dir.display()
     );
     infrastructure::wait(dir, "the certificate authority", &PROCESSES, || async {

@@ -18,8 +18,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use futures::StreamExt as _;
 use serde::Serialize;
 use serde_json::{Value, json};
+use sse_stream::SseStream;
 use tokio::sync::watch;
 
 use crate::accounts::TokenCount;
@@ -117,7 +119,7 @@ impl Engine {
             }
             other => other,
         })?;
-        Ok(Generation { engine: self, slot, reader, response, unread: Vec::new() })
+        Ok(Generation { engine: self, slot, reader, events: SseStream::new(response.into()) })
     }
 
     async fn post(&self, path: &str, body: &impl Serialize) -> Result<reqwest::Response, ApiError> {
@@ -161,14 +163,13 @@ pub(crate) struct Generation<'a> {
     engine: &'a Engine,
     slot: Slot<'a>,
     reader: EventReader,
-    response: reqwest::Response,
-    unread: Vec<u8>,
+    events: SseStream<reqwest::Body>,
 }
 
 impl Generation<'_> {
     /// Ends an incomplete answer, and returns all tokens that the engine has generated for it, if the engine still runs.
     pub(crate) async fn cancel(self) -> Option<u64> {
-        drop(self.response);
+        drop(self.events);
         self.reader.final_count(self.engine, &self.slot).await
     }
 
@@ -182,23 +183,19 @@ impl Generation<'_> {
         if self.reader.has_ended_early() {
             return Ok(None);
         }
-        loop {
-            let Some(end) = self.unread.iter().position(|byte| *byte == b'\n') else {
-                self.unread.extend_from_slice(&self.response.chunk().await?.ok_or(ApiError::EngineLost)?);
-                continue;
-            };
-            let line: Vec<u8> = self.unread.drain(..=end).collect();
-            match line.strip_prefix(b"data:").map(<[u8]>::trim_ascii) {
-                None => {}
-                Some(b"[DONE]") => return Ok(None),
-                Some(data) => {
-                    let fields = serde_json::from_slice(data).map_err(|_| ApiError::EngineLost)?;
-                    let event = self.reader.read(fields, &self.engine.settings)?;
-                    self.engine.note_progress();
-                    self.slot.has_own_cache |= event.chunk.is_some();
-                    return Ok(Some(event));
-                }
+        let data = loop {
+            let Some(Ok(event)) = self.events.next().await else { return Err(ApiError::EngineLost) };
+            if let Some(data) = event.data {
+                break data;
             }
+        };
+        if data == "[DONE]" {
+            return Ok(None);
         }
+        let fields = serde_json::from_str(&data).map_err(|_| ApiError::EngineLost)?;
+        let event = self.reader.read(fields, &self.engine.settings)?;
+        self.engine.note_progress();
+        self.slot.has_own_cache |= event.chunk.is_some();
+        Ok(Some(event))
     }
 }

@@ -38,6 +38,38 @@ fn json(kind: &Type, value: &Value) -> Option<Json> {
     })
 }
 
+/// Adds the members of `stored` that this provider does not know to `written`, so that an update keeps what a newer server has added.
+/// An item of a list keeps them while its known members are unchanged.
+pub fn keep_unknown(kind: &Type, stored: &Json, written: &mut Json, from: &Urn) {
+    match (kind, stored, written) {
+        (Type::Object(attributes), Json::Object(stored), Json::Object(written)) => {
+            for (member, old) in stored {
+                match attributes.iter().find(|one| one.member == *member) {
+                    Some(known) => {
+                        if let Some(new) = written.get_mut(member) {
+                            keep_unknown(&known.kind, old, new, from);
+                        }
+                    }
+                    None => {
+                        written.entry(member).or_insert_with(|| old.clone());
+                    }
+                }
+            }
+        }
+        (Type::List(item), Json::Array(stored), Json::Array(written)) if !item.nested().is_empty() => {
+            let mut unmatched: Vec<(Value, &Json)> =
+                stored.iter().map(|old| (value(item, old), old)).collect();
+            for new in written {
+                let known = value(item, new);
+                if let Some(at) = unmatched.iter().position(|(old, _)| is_same(item, old, &known, from)) {
+                    keep_unknown(item, unmatched.remove(at).1, new, from);
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
 /// Converts API JSON to a Terraform object with every attribute that the API knows.
 pub fn from_api(attributes: &[Attribute], json: &Json) -> Object {
     let known = attributes.iter().filter(|one| !one.member.is_empty());
@@ -210,6 +242,22 @@ mod tests {
 
     fn instance_urn() -> Urn {
         Urn::in_workspace(Kind::Instance, "acme", "demo", "web")
+    }
+
+    #[test]
+    fn update_keeps_unknown_members_but_not_removed_ones() {
+        let spec = Type::Object(Resource::by_type_name("rempart_security_group").unwrap().spec.clone());
+        let stored = json!({ "logging": true, "rules": [
+            { "direction": "egress", "action": "deny" },
+            { "direction": "ingress", "protocol": "tcp", "ports": { "from": 22, "step": 2 }, "action": "deny" },
+        ], "ruleRefs": ["old"] });
+        let mut written = json!({ "rules": [
+            { "direction": "ingress", "protocol": "udp" },
+            { "direction": "ingress", "protocol": "tcp", "ports": { "from": 22 } },
+        ] });
+        keep_unknown(&spec, &stored, &mut written, &instance_urn());
+        let rules = json!([{ "direction": "ingress", "protocol": "udp" }, stored["rules"][1]]);
+        assert_eq!(written, json!({ "logging": true, "rules": rules }));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 
 use std::sync::LazyLock;
 
+use rempart_api::object_storage::SECRET_KEY;
 use rempart_api::{Kind, KindInfo, Scope, Verbs};
 use schemars::{Schema, schema_for};
 
@@ -90,7 +91,7 @@ fn outputs_of(kind: Kind) -> Vec<Attribute> {
         ],
         Kind::ObjectStorageAccount => &[
             ("access_key", "accessKey", Type::Text, "The newest access key."),
-            ("secret_key", "secretKey", Type::Text, "Its secret, if the caller may change the account."),
+            ("secret_key", SECRET_KEY, Type::Text, "Its secret, if the caller may change the account."),
             ("canonical_user_id", "canonicalUserId", Type::Text, "The account's ID in access control lists."),
             ("endpoint", "endpoint", Type::Text, "The URL of S3, for path-style requests."),
             ("region", "region", Type::Text, "The region that S3 clients name."),
@@ -108,7 +109,7 @@ fn outputs_of(kind: Kind) -> Vec<Attribute> {
     };
     let output = |(name, member, kind, description): &(&str, &str, Type, &str)| Attribute {
         member: (*member).to_owned(),
-        sensitive: *member == "secretKey",
+        sensitive: *member == SECRET_KEY,
         ..Attribute::new(name, kind.clone(), Presence::Computed, description)
     };
     outputs.iter().map(output).collect()

@@ -350,10 +350,6 @@ impl Lifecycle<'_> {
                 format!("{} {blocker}", full_name(urn)),
                 self.next_step(urn).await,
             )]),
-            Err(other) => WaitResult::Failed(vec![error(
-                format!("Cannot wait for {}", full_name(urn)),
-                other.to_string(),
-            )]),
         }
     }
 
@@ -438,6 +434,10 @@ fn timeout(attributes: &Object, operation: &str) -> Duration {
 
 /// Parses a duration such as `30s`, `10m` or `1h30m`.
 pub fn duration(text: &str) -> Option<Duration> {
+    // The library would read `10M` as ten months.
+    if text.contains('M') {
+        return None;
+    }
     humantime::parse_duration(text.trim()).ok()
 }
 
@@ -464,5 +464,5 @@ fn durations_have_a_unit() {
     let seconds = |text| duration(text).map(|duration| duration.as_secs());
     assert_eq!([seconds("30s"), seconds("10m"), seconds(" 2h ")], [Some(30), Some(600), Some(7200)]);
     assert_eq!(seconds("1h30m"), Some(5400));
-    assert!(["", "10", "1h30", "m", "-1s", "é"].iter().all(|text| seconds(text).is_none()));
+    assert!(["", "10", "10M", "1h30", "m", "-1s", "é"].iter().all(|text| seconds(text).is_none()));
 }

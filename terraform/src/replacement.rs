@@ -216,9 +216,7 @@ pub fn duplicate_name(urn: &Urn) -> Diagnostic {
 /// When the volume has snapshots, even if the same plan deletes them: they are planned after the volume.
 pub async fn check_snapshots(client: &Client, volume: &Urn) -> Result<(), Diagnostic> {
     let summary = format!("Cannot replace {}", full_name(volume));
-    let mut deletion = BatchWrite::default();
-    deletion.path = format!("/providers/{volume}");
-    deletion.delete = true;
+    let deletion = BatchWrite { path: format!("/providers/{volume}"), delete: true, ..BatchWrite::default() };
     let mut batch = Batch::default();
     batch.writes.push(deletion);
     let users = match client.batch(&batch, &Mode::DryRun).await {

@@ -38,8 +38,7 @@ pub async fn apply(
         [before, after] if before == after => return Ok(()),
         [_, None] => (Workflow::Unrescue(Unrescue::default()), "end the rescue of"),
         [_, image] => {
-            let mut rescue = Rescue::default();
-            rescue.image = image.map(str::to_owned);
+            let rescue = Rescue { image: image.map(str::to_owned), ..Rescue::default() };
             (Workflow::Rescue(rescue), "rescue")
         }
     };

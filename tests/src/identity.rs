@@ -4,9 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Context as _;
-use rempart_identity::certificate::from_pem;
-use rempart_identity::pool::PoolSettings;
-use rempart_identity::{Certificate, Credentials, ExpectedPeer, Key, Lane, Pool};
+use rempart_mutual_tls::certificate::from_pem;
+use rempart_mutual_tls::pool::PoolSettings;
+use rempart_mutual_tls::{Certificate, Credentials, ExpectedPeer, Key, Lane, Pool};
 use tonic::transport::Channel;
 
 use crate::WAIT_TIMEOUT;

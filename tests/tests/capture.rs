@@ -111,7 +111,7 @@ async fn unrequested_upload_is_refused(lab: &Lab) {
         let mut responses = Vec::new();
         for (_, port) in &ports {
             let address = format!("127.0.0.1:{port}");
-            let channel = connection(&stolen, rempart_identity::ExpectedPeer::AnyController, &address)
+            let channel = connection(&stolen, rempart_mutual_tls::ExpectedPeer::AnyController, &address)
                 .expect("an address");
             let copy = Copy {
                 volume_uid: uuid::Uuid::nil().to_string(),

@@ -299,8 +299,7 @@ async fn restart_uses_acpi_shutdown(lab: &Lab) -> String {
 
 async fn resize_completes_without_a_client(lab: &Lab, uid: &str) {
     let urn = instance("again");
-    let mut resize = Resize::default();
-    resize.sku = "dxs".to_owned();
+    let resize = Resize { sku: "dxs".to_owned() };
     lab.alice.workflow(&urn, &Workflow::Resize(resize), &Mode::Run).await.expect("accepted");
     // No request follows until the guest runs again. Its kernel keeps a little of the 2 GiB.
     until_some("the guest to boot with 2 GiB", WAIT_TIMEOUT, || async {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use rempart_api::client::Client;
 use rempart_api::{Kind, Urn};
-use rempart_identity::join::{Applicant, JoinError, join};
-use rempart_identity::{Ca, Credentials, ExpectedPeer, Identity, JoinToken, Key};
+use rempart_mutual_tls::join::{Applicant, JoinError, join};
+use rempart_mutual_tls::{Ca, Credentials, ExpectedPeer, Identity, JoinToken, Key};
 use rempart_proto::agent::v1::agent_message::Message;
 use rempart_proto::agent::v1::fleet_client::FleetClient;
 use rempart_proto::agent::v1::{AgentMessage, Capacity, Hello, HypervisorHealth};
@@ -232,8 +232,9 @@ async fn foreign_certificates_are_refused(cluster: &Cluster, host: &Credentials)
     // Without any certificate: only enrolment answers.
     let token =
         JoinToken::parse(&cluster.layout.join_token(&["--host", "x"]).expect("a token")).expect("a token");
-    let naked =
-        rempart_identity::pool::connect_to_join(&at, &token.ca_sha256, TIMEOUT).await.expect("a connection");
+    let naked = rempart_mutual_tls::pool::connect_to_join(&at, &token.ca_sha256, TIMEOUT)
+        .await
+        .expect("a connection");
     let denied = RaftClient::new(naked.clone()).vote(Payload::default()).await.expect_err("nobody");
     assert_eq!(denied.code(), Code::Unauthenticated, "{denied:?}");
     let denied = FleetClient::new(naked.clone()).session(tokio_stream::pending()).await.expect_err("nobody");

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use rempart_api::Urn;
-use rempart_identity::join::{Applicant, join};
-use rempart_identity::{Credentials, ExpectedPeer, JoinToken, Key};
+use rempart_mutual_tls::join::{Applicant, join};
+use rempart_mutual_tls::{Credentials, ExpectedPeer, JoinToken, Key};
 use rempart_proto::agent::v1::agent_message::Message;
 use rempart_proto::agent::v1::fleet_client::FleetClient;
 use rempart_proto::agent::v1::{

@@ -3,7 +3,7 @@
 use rempart_api::client::{Client, ClientError};
 use rempart_api::cluster::{Replica, ReplicaRole};
 use rempart_api::{Kind, Urn};
-use rempart_identity::{ExpectedPeer, MuxChannel};
+use rempart_mutual_tls::{ExpectedPeer, MuxChannel};
 use rempart_proto::raft::v1::ReportRequest;
 use rempart_proto::raft::v1::leader_client::LeaderClient;
 use rempart_tests::database::{ANSWERS, RESOURCES, query};

@@ -2,7 +2,7 @@
 //!
 //! Time is divided into periods, and a backup is due if its base is from another one. That needs no record of the last check.
 
-use rempart_vault::Lineage;
+use rempart_backup_repository::Lineage;
 use uuid::Uuid;
 
 const DAY_MS: i64 = 24 * 3_600_000;
@@ -21,7 +21,7 @@ pub(super) fn is_due(lineage: Lineage, volume: Uuid, days: u16) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rempart_vault::Generation;
+    use rempart_backup_repository::Generation;
 
     #[test]
     fn one_nightly_backup_in_each_period_is_due_on_a_day_that_depends_on_the_volume() {

@@ -2,10 +2,10 @@
 
 use super::Backups;
 use super::repositories::{self, BackupError};
+use rempart_backup_repository::restore::{ListedBackup, backups};
+use rempart_backup_repository::{BackupId, Store};
 use rempart_proto::backup::v1 as wire;
 use rempart_proto::backup::v1::report_request::Event;
-use rempart_vault::restore::{ListedBackup, backups};
-use rempart_vault::{BackupId, Store};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;

@@ -5,11 +5,11 @@
 use std::net::{ToSocketAddrs as _, UdpSocket};
 use std::time::Duration;
 
+use rempart_backup_repository::{CONTROL_PLANE, Store};
 use rempart_proto::backup::v1::relay_request::Operation;
 use rempart_proto::backup::v1::target_relay_client::TargetRelayClient;
 use rempart_proto::backup::v1::{self as wire, RelayReply};
 use rempart_proto::backup::{MAX_RELAY_MESSAGE_BYTES, RELAY_TIMEOUT};
-use rempart_vault::{CONTROL_PLANE, Store};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;

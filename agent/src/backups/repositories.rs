@@ -2,11 +2,13 @@
 
 use super::Backups;
 use crate::disk::DiskError;
+use rempart_backup_repository::key::{Identity, KEY_BYTES, Recipient};
+use rempart_backup_repository::location::{Credentials, InvalidLocation, Location};
+use rempart_backup_repository::seal::HostKeys;
+use rempart_backup_repository::{
+    Archive, Generation, Repository, RepositoryError, Retention, Store, StoreError,
+};
 use rempart_proto::backup::v1 as wire;
-use rempart_vault::key::{Identity, KEY_BYTES, Recipient};
-use rempart_vault::location::{Credentials, InvalidLocation, Location};
-use rempart_vault::seal::HostKeys;
-use rempart_vault::{Archive, Generation, Repository, RepositoryError, Retention, Store, StoreError};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;

@@ -1,8 +1,8 @@
 //! Passes the records of an upload from the leader's stream to a thread that writes them into their volume.
 
 use crate::disk::volumes::Volumes;
-use crate::execute::SharedLedger;
-use crate::uploads::{UploadError, VolumeUpload};
+use crate::ledger::SharedLedger;
+use crate::uploads::{UploadError, Uploads, VolumeUpload};
 use bytes::{Buf as _, Bytes};
 use rempart_proto::agent::v1::BlockWrite;
 use rempart_proto::console::close;
@@ -36,6 +36,7 @@ impl Read for FrameReader {
 /// Starts a writer. Returns the queue of its frames, and its result.
 pub(super) fn open(
     ledger: SharedLedger,
+    uploads: Uploads,
     volumes: Volumes,
     request: Option<&BlockWrite>,
 ) -> Result<(mpsc::Sender<Bytes>, JoinHandle<Close>), Close> {
@@ -45,7 +46,13 @@ pub(super) fn open(
     let (sender, frames) = mpsc::channel(QUEUED_FRAMES);
     let write = move || {
         let driver = volumes.driver(volume).map_err(io::Error::other)?;
-        let upload = VolumeUpload { ledger: &ledger, data: &volumes.data, volume, driver: &*driver };
+        let upload = VolumeUpload {
+            ledger: &ledger,
+            uploads: &uploads,
+            data: &volumes.data,
+            volume,
+            driver: &*driver,
+        };
         upload.write(&mut FrameReader { frames, current: Bytes::new() }, length)
     };
     let result = tokio::task::spawn_blocking(move || match write() {

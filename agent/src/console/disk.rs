@@ -10,10 +10,10 @@
 use crate::disk::snapshot_reader::SnapshotReader;
 use crate::disk::volumes::Volumes;
 use parking_lot::Mutex;
+use rempart_backup_repository::GeneratedQcow2;
 use rempart_proto::agent::v1::DiskPart;
 use rempart_proto::console::close;
 use rempart_proto::console::v1::{Close, FileHead, Reason};
-use rempart_vault::GeneratedQcow2;
 use sha2::{Digest as _, Sha256};
 use std::collections::VecDeque;
 use std::io;

@@ -18,17 +18,18 @@
 mod blocks;
 mod disk;
 mod guest_watch;
-pub(crate) mod log;
 mod ring;
 mod serial;
 
 use crate::disk::uefi_variables;
 use crate::disk::volumes::Volumes;
-use crate::execute::SharedLedger;
 use crate::identity::Controllers;
 use crate::layout::DataDir;
+use crate::ledger::SharedLedger;
 use crate::networks::{HTTP_PORT, NetworkError, Networks};
+use crate::serial_log;
 use crate::stop::StopSignal;
+use crate::uploads::Uploads;
 use crate::vm::Hypervisor;
 use bytes::Bytes;
 use disk::{DiskDownloads, DiskStream};
@@ -70,6 +71,7 @@ pub struct Consoles {
     disks: DiskDownloads,
     volumes: Volumes,
     ledger: SharedLedger,
+    uploads: Uploads,
     networks: Option<Arc<Networks>>,
     permits: Arc<Semaphore>,
 }
@@ -100,6 +102,7 @@ impl Consoles {
     pub fn new(
         volumes: Volumes,
         ledger: SharedLedger,
+        uploads: Uploads,
         hypervisor: Arc<dyn Hypervisor>,
         controllers: Controllers,
         networks: Option<Arc<Networks>>,
@@ -107,7 +110,18 @@ impl Consoles {
         let data = volumes.data.clone();
         let (serials, disks) = (SerialPorts::new(data.clone()), DiskDownloads::new(volumes.clone()));
         let places = Arc::new(Semaphore::new(MAX_CONSOLES));
-        Self { data, hypervisor, controllers, serials, disks, volumes, ledger, networks, permits: places }
+        Self {
+            data,
+            hypervisor,
+            controllers,
+            serials,
+            disks,
+            volumes,
+            ledger,
+            uploads,
+            networks,
+            permits: places,
+        }
     }
 
     /// Opens the console that the leader requested, in the background.
@@ -140,7 +154,7 @@ impl Consoles {
             }
             let data = self.data.clone();
             // The panic hook has reported any panic, and the next tick starts afresh.
-            let _ = tokio::task::spawn_blocking(move || log::rotate_all(&data, max_bytes)).await;
+            let _ = tokio::task::spawn_blocking(move || serial_log::rotate_all(&data, max_bytes)).await;
         }
     }
 
@@ -187,8 +201,12 @@ impl Consoles {
             return Ok((output, ConsoleInput::None));
         }
         if request.kind() == ConsoleKind::Blocks {
-            let (frames, result) =
-                blocks::open(self.ledger.clone(), self.volumes.clone(), request.blocks.as_ref())?;
+            let (frames, result) = blocks::open(
+                self.ledger.clone(),
+                self.uploads.clone(),
+                self.volumes.clone(),
+                request.blocks.as_ref(),
+            )?;
             return Ok((ConsoleOutput::Blocks(result), ConsoleInput::Blocks(frames)));
         }
         let off = || close(Reason::GuestOff, "the instance is off; start it first");
@@ -236,7 +254,7 @@ impl Consoles {
             ConsoleKind::SerialLog => {
                 let run_dir = self.data.run_dir(guest);
                 let bytes = usize::try_from(request.tail_bytes).unwrap_or(usize::MAX);
-                let tail = tokio::task::spawn_blocking(move || log::tail(&run_dir, bytes)).await;
+                let tail = tokio::task::spawn_blocking(move || serial_log::tail(&run_dir, bytes)).await;
                 match tail.map_err(std::io::Error::other).and_then(|tail| tail) {
                     Ok(tail) => Ok((ConsoleOutput::Log(tail), ConsoleInput::None)),
                     Err(error) => {

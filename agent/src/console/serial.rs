@@ -8,9 +8,9 @@
 //! memory per watched guest is the ring and one chunk. Input waits until the guest accepts it. Out of scope: arbitrating input
 //! between viewers.
 
-use super::log;
 use super::ring::RingBuffer;
 use crate::layout::DataDir;
+use crate::serial_log;
 use parking_lot::Mutex;
 use rempart_proto::console::CHUNK_BYTES;
 use std::collections::HashMap;
@@ -94,7 +94,7 @@ impl SerialPorts {
         let run_dir = self.data.run_dir(guest);
         let socket = UnixStream::connect(run_dir.join("serial.sock")).await?;
         // Read the log after connecting, so that output in between is duplicated rather than lost.
-        let past = tokio::task::spawn_blocking(move || log::tail(&run_dir, REPLAY_BYTES)).await;
+        let past = tokio::task::spawn_blocking(move || serial_log::tail(&run_dir, REPLAY_BYTES)).await;
         let past = past.map_err(io::Error::other)?.unwrap_or_default();
         let mut ring = RingBuffer::new(RING_BYTES);
         ring.push(&past);

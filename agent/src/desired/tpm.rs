@@ -1,6 +1,7 @@
 //! The facts about a boot volume's TPM that the controllers keep.
 
-use crate::disk::tpm::TpmState;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use rempart_proto::agent::v1 as wire;
 use serde::{Deserialize, Serialize};
 
@@ -30,5 +31,34 @@ impl From<wire::Tpm> for VolumeTpm {
             starts_new: message.starts_new,
             imported: (!imported.state.is_empty()).then(|| imported.into()),
         }
+    }
+}
+
+/// The persistent state of a guest's TPM and firmware. It unlocks the guest's disks, so `Debug` omits it.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TpmState {
+    /// swtpm's state file, in base64.
+    pub state: String,
+    /// The encoded UEFI variable store; empty if there is none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub uefi_variables: String,
+}
+
+impl std::fmt::Debug for TpmState {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("TpmState")
+    }
+}
+
+impl TpmState {
+    /// Combines swtpm's state file with encoded variables.
+    pub fn new(file: &[u8], uefi_variables: String) -> Self {
+        Self { state: STANDARD.encode(file), uefi_variables }
+    }
+
+    /// Returns swtpm's state file, unless it is incomplete.
+    pub fn file(&self) -> Option<Vec<u8>> {
+        STANDARD.decode(&self.state).ok().filter(|file| rempart_image_format::tpm_state::is_complete(file))
     }
 }

@@ -17,7 +17,7 @@ use std::path::PathBuf;
 use uuid::Uuid;
 
 /// Bytes of the disk for each bit: one chunk of a backup.
-pub(crate) const GRANULARITY: u64 = rempart_vault::CHUNK_BYTES as u64;
+pub(crate) const GRANULARITY: u64 = rempart_backup_repository::CHUNK_BYTES as u64;
 /// The start of the names of our bitmaps. Those of other programs are left alone, except on a full disk.
 const PREFIX: &str = "rempart-";
 /// The byte of a qcow2 header that has the flag without which QEMU ignores the file's bitmaps, and that flag.

@@ -10,7 +10,7 @@ use super::source::DiskSource;
 use super::tool_image::ToolImage;
 use super::volume::VolumeMetadata;
 use crate::desired::Blob;
-use rempart_vault::Generation;
+use rempart_backup_repository::Generation;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use uuid::Uuid;

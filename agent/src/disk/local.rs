@@ -4,23 +4,22 @@ use super::driver::{BaseImage, VolumeContent, VolumeDriver};
 use super::fetch::ImageSource;
 use super::image::{ImageState, ImageStore};
 use super::pool::{self, PoolLink};
+use super::restore::BackupSource;
 use super::saved_variables::{SavePoint, SavedVariables};
 use super::tool_image::ToolImage;
-use super::tpm::{self, TpmState, Tpms};
+use super::tpm::{self, Tpms};
 use super::volumes::Volumes;
 use super::{
     DiskError, GuestFiles, ImageCache, VolumeOrigin, VolumeStore, capture, seed, uefi_variables, usage,
     volume,
 };
-use crate::backups::Backups;
-use crate::console;
-use crate::desired::{Blob, CopySource, Seed, VolumePool};
-use crate::durable;
-use crate::layout;
+use crate::desired::{Blob, CopySource, Seed, TpmState, VolumePool};
+use crate::{durable, layout, serial_log};
 use rempart_proto::agent::v1::{self as wire, DiskUsage};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
+use std::sync::Arc;
 use uuid::Uuid;
 
 /// The storage of a real host.
@@ -33,7 +32,7 @@ pub struct LocalDisks {
     /// Client for downloading base images and uploading captures.
     pub source: ImageSource,
     /// Client for restoring backups.
-    pub backups: Backups,
+    pub backups: Arc<dyn BackupSource>,
     /// Capacity for volumes in MiB, if the operator overrides the measured one.
     pub offered_mib: Option<u64>,
 }
@@ -196,14 +195,14 @@ impl GuestFiles for LocalDisks {
     }
 
     fn mark_first_boot(&self, instance: Uuid, description: &str) {
-        if let Err(error) = console::log::mark_first_boot(&self.volumes.data.run_dir(instance), description) {
+        if let Err(error) = serial_log::mark_first_boot(&self.volumes.data.run_dir(instance), description) {
             tracing::warn!(%instance, %error, "cannot mark a first boot in the serial log; rempart ssh may read old host keys");
         }
     }
 
     fn mark_rescue(&self, instance: Uuid, is_rescue: bool) -> Result<(), DiskError> {
         let run_dir = self.volumes.data.run_dir(instance);
-        if let Err(error) = console::log::mark_rescue(&run_dir, is_rescue) {
+        if let Err(error) = serial_log::mark_rescue(&run_dir, is_rescue) {
             tracing::warn!(%instance, %error, "cannot mark a rescue in the serial log; rempart ssh may read the wrong host keys");
         }
         let variables = run_dir.join(uefi_variables::RESCUE_FILE);
@@ -234,7 +233,7 @@ impl GuestFiles for LocalDisks {
     }
 
     fn seed_uefi_variables(&self, instance: Uuid, encoded: &str) -> Result<(), DiskError> {
-        let Some(firmware) = crate::vm::firmware::uefi_of_this_host() else { return Ok(()) };
+        let Some(firmware) = crate::firmware::uefi_of_this_host() else { return Ok(()) };
         let run_dir = self.volumes.data.run_dir(instance);
         uefi_variables::seed(&run_dir, encoded, &firmware.variables_template).map_err(DiskError::at(&run_dir))
     }

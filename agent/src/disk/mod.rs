@@ -25,6 +25,7 @@ pub mod local;
 pub mod nbd;
 pub mod overlay;
 pub mod pool;
+pub mod restore;
 pub mod saved_variables;
 mod scratch;
 pub mod seed;

@@ -2,8 +2,8 @@
 
 use super::bitmaps::GRANULARITY;
 use super::tool_image::ToolImage;
+use rempart_backup_repository::RestoreTarget;
 use rempart_nbd::{MetaContext, NbdExport};
-use rempart_vault::RestoreTarget;
 use std::io;
 use std::ops::Range;
 use std::os::unix::net::UnixStream;

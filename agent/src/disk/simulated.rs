@@ -42,7 +42,6 @@ struct State {
     images: BTreeSet<Blob>,
     seeds: HashMap<Uuid, String>,
     run_dirs: HashSet<Uuid>,
-    usage: Option<DiskUsage>,
 }
 
 /// Object counts of simulated disks.
@@ -78,11 +77,6 @@ impl SimulatedDisks {
         }
     }
 
-    /// Sets the reported file system usage. Until then, none is reported.
-    pub fn set_usage(&self, usage: DiskUsage) {
-        self.state.lock().usage = Some(usage);
-    }
-
     fn pooled_file(&self, volume: Uuid) -> Option<PathBuf> {
         self.pool.as_ref().map(|(_, directory)| directory.join(volume.to_string()))
     }
@@ -95,7 +89,7 @@ impl SimulatedDisks {
 
 impl VolumeStore for SimulatedDisks {
     fn usage(&self) -> io::Result<Option<DiskUsage>> {
-        Ok(self.state.lock().usage)
+        Ok(None)
     }
 
     fn pools(&self) -> Option<Vec<super::Pool>> {

@@ -2,8 +2,8 @@
 
 use super::driver::VolumeDriver;
 use super::nbd;
+use rempart_backup_repository::{Generation, SourceDisk};
 use rempart_nbd::NbdExport;
-use rempart_vault::{Generation, SourceDisk};
 use std::io;
 use std::ops::Range;
 use std::path::Path;

@@ -13,11 +13,11 @@
 
 use super::volumes::Volumes;
 use super::{DiskError, uefi_variables};
-use crate::vm::firmware::secure_uefi_of_this_host;
+use crate::desired::TpmState;
+use crate::firmware::secure_uefi_of_this_host;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use saved_copy::SavedCopy;
-use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 use working_copy::{Lease, WorkingCopy};
@@ -26,34 +26,7 @@ mod manufacture;
 mod saved_copy;
 pub(crate) mod working_copy;
 
-/// The persistent state of a guest's TPM and firmware. It unlocks the guest's disks, so `Debug` omits it.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct TpmState {
-    /// swtpm's state file, in base64.
-    pub state: String,
-    /// The encoded UEFI variable store; empty if there is none.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub uefi_variables: String,
-}
-
-impl std::fmt::Debug for TpmState {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("TpmState")
-    }
-}
-
 impl TpmState {
-    /// Combines swtpm's state file with encoded variables.
-    pub fn new(file: &[u8], uefi_variables: String) -> Self {
-        Self { state: STANDARD.encode(file), uefi_variables }
-    }
-
-    /// Returns swtpm's state file, unless it is incomplete.
-    pub fn file(&self) -> Option<Vec<u8>> {
-        STANDARD.decode(&self.state).ok().filter(|file| rempart_image_format::tpm_state::is_complete(file))
-    }
-
     /// Takes the variables from the saved copy if the guest's own store is missing.
     fn or_variables_of(self, saved: Option<SavedCopy>) -> Self {
         match saved.filter(|_| self.uefi_variables.is_empty()) {

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use rempart_vault::MAX_UEFI_VARIABLES_BYTES;
+use rempart_backup_repository::MAX_UEFI_VARIABLES_BYTES;
 use std::fs::{self, File};
 use std::io::{self, Read, Write as _};
 use std::path::Path;

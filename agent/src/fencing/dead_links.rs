@@ -5,8 +5,7 @@
 use crate::desired::{Object, VolumePool};
 use crate::disk::volumes::Volumes;
 use crate::disk::{DiskError, pool};
-use crate::execute::SharedLedger;
-use crate::ledger::LedgerSnapshot;
+use crate::ledger::{LedgerSnapshot, SharedLedger};
 use crate::periodic;
 use std::time::Duration;
 use uuid::Uuid;

@@ -3,8 +3,8 @@
 //! Deliberately absent: binding a device to `vfio-pci`. Taking a device from its driver can hang or crash the host, so that is left to
 //! the operator.
 
-use super::setting::PciFunction;
 use crate::vm::GuestGpu;
+use crate::vm::pci_function::PciFunction;
 use rustix::io::Errno;
 use std::collections::BTreeSet;
 use std::fs::{self, File};

@@ -18,8 +18,8 @@ use std::time::Duration;
 use std::{fs, io};
 
 use parking_lot::Mutex;
-use rempart_identity::pool::PoolSettings;
-use rempart_identity::{Credentials, ExpectedPeer, Lane, Pool};
+use rempart_mutual_tls::pool::PoolSettings;
+use rempart_mutual_tls::{Credentials, ExpectedPeer, Lane, Pool};
 use tokio::sync::watch;
 use tonic::transport::Channel;
 

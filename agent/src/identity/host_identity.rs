@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rempart_identity::certificate::{from_pem, sha256_hex, to_pem};
-use rempart_identity::file::{read_secret, write_secret};
-use rempart_identity::join::{Applicant, JoinError, join};
-use rempart_identity::{Certificate, Credentials, Identity, IdentityError, JoinToken, Key};
+use rempart_mutual_tls::certificate::{from_pem, sha256_hex, to_pem};
+use rempart_mutual_tls::file::{read_secret, write_secret};
+use rempart_mutual_tls::join::{Applicant, JoinError, join};
+use rempart_mutual_tls::{Certificate, Credentials, Identity, IdentityError, JoinToken, Key};
 use serde::{Deserialize, Serialize};
 
 /// Timeout for joining while no controller responds. The service manager then restarts the agent.
@@ -228,7 +228,7 @@ impl HostIdentity {
     ///
     /// # Errors
     /// If the certificate is not for this host's key, or cannot be written.
-    pub(super) fn renew(&self, certificate: Certificate) -> Result<(), EstablishError> {
+    pub(crate) fn renew(&self, certificate: Certificate) -> Result<(), EstablishError> {
         if certificate.identity != self.credentials.certificate().identity {
             let why = format!("received a certificate for {}", certificate.identity);
             return Err(IdentityError::Certificate(why).into());

@@ -11,11 +11,9 @@
 
 mod controllers;
 mod host_identity;
-mod renewal;
 
 #[cfg(test)]
 pub(crate) mod tests;
 
 pub use controllers::{Connection, Controllers, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT};
 pub use host_identity::{EstablishError, HostIdentity, JoinTokenSource, Membership, enter, establish};
-pub use renewal::{IdentityVerdict, query_leader, run as keep_certificate};

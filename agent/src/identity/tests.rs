@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use rempart_identity::{Ca, Credentials, Identity, Key};
+use rempart_mutual_tls::{Ca, Credentials, Identity, Key};
 
 use super::Controllers;
 use super::host_identity::{EstablishError, JoinTokenSource, establish};
@@ -38,7 +38,7 @@ async fn missing_identity_and_token_yield_instructions() {
 async fn damaged_identity_is_reported_without_its_content() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("identity.json");
-    rempart_identity::file::write_secret(&path, br#"{"key":"SECRET"}"#).unwrap();
+    rempart_mutual_tls::file::write_secret(&path, br#"{"key":"SECRET"}"#).unwrap();
     let refused = establish(dir.path(), "h1", None).await.err().unwrap().to_string();
     assert!(refused.contains("identity.json") && !refused.contains("SECRET"), "{refused}");
 }

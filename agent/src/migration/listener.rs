@@ -4,7 +4,7 @@ use super::channel::{Cancelled, Channel, Open, Purpose};
 use super::{MigrationError, Migrations, Result, relay};
 use crate::desired::migration::{Migration, MigrationOrder};
 use crate::ledger::migrations::{MigrationProgress, MigrationRecord};
-use rempart_identity::AcceptedStream;
+use rempart_mutual_tls::AcceptedStream;
 use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ impl Migrations {
             .map_err(|error| MigrationError::CannotListen(address, error))?;
         let (address, _runtime) = (listener.local_addr()?, self.runtime.enter());
         let mut connections =
-            rempart_identity::accept(listener, &self.context.credentials).map_err(std::io::Error::other)?;
+            rempart_mutual_tls::accept(listener, &self.context.credentials).map_err(std::io::Error::other)?;
         let migrations = self.clone();
         tokio::spawn(async move {
             while let Some(Ok(stream)) = connections.next().await {

@@ -6,6 +6,7 @@
 use super::channel::{Layout, Offer, Purpose, connection_error};
 use super::receive::check_space;
 use super::{MigrationError, Migrations, Result};
+use crate::desired::Origin;
 use crate::desired::migration::Migration;
 use crate::disk::DiskError;
 use crate::durable;
@@ -81,10 +82,14 @@ impl Migrations {
     pub(super) fn check_key(&self, uid: Uuid) -> Result<()> {
         match self.ledger().volumes.get(&uid).map(|record| &record.volume) {
             Some(volume) if volume.encrypted && self.context.executor.ledger.keys().of(uid).is_none() => {
-                let name = volume.origin.as_ref().map(|origin| origin.reference.clone());
-                Err(MigrationError::VolumeLocked(name.unwrap_or_else(|| uid.to_string())))
+                Err(MigrationError::VolumeLocked(name_for_users(volume.origin.as_ref(), uid)))
             }
             _ => Ok(()),
         }
     }
+}
+
+/// Returns the name of an object in an error, or its uid if the controllers have sent none.
+pub(super) fn name_for_users(origin: Option<&Origin>, uid: Uuid) -> String {
+    origin.map_or_else(|| uid.to_string(), |origin| origin.reference.clone())
 }

@@ -13,7 +13,7 @@ use crate::disk::tpm::working_copy;
 use crate::disk::volume_path::VolumePath;
 use crate::disk::{DiskError, overlay, usage, volume};
 use crate::keys::VolumeKey;
-use crate::{console, durable, layout};
+use crate::{durable, layout, serial_log};
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -40,8 +40,8 @@ impl Migrations {
             FileRole::TpmLease => working_copy::lease_file(&host.data, instance()?),
             FileRole::Seed => host.data.seed_file(instance()?),
             FileRole::UefiVariables => host.data.run_dir(instance()?).join("nvram.fd"),
-            FileRole::SerialLog => console::log::current(&host.data.run_dir(instance()?)),
-            FileRole::PreviousSerialLog => console::log::previous(&host.data.run_dir(instance()?)),
+            FileRole::SerialLog => serial_log::current(&host.data.run_dir(instance()?)),
+            FileRole::PreviousSerialLog => serial_log::previous(&host.data.run_dir(instance()?)),
         })
     }
 

@@ -7,8 +7,8 @@ use super::channel::{
     Cancelled, Channel, HandOver, Layout, MirrorTarget, Offer, OfferedVolume, Open, Purpose, connection_error,
 };
 use super::files::{self, FileHead, FileRole, Throttle};
+use super::preflight::name_for_users;
 use super::{MigrationError, Migrations, Result};
-use crate::desired::Origin;
 use crate::desired::migration::{Migration, MigrationOrder};
 use crate::disk::image::ImageState;
 use crate::disk::source::DiskSource;
@@ -121,15 +121,12 @@ impl Migrations {
         for (volume, _) in migration.volumes() {
             for guest in ledger.users(volume).filter(|user| Some(*user) != migration.instance()) {
                 if self.domain(guest)?.is_some_and(|domain| domain.has_open(volume)) {
-                    let name = |origin: Option<&Origin>, uid: Uuid| {
-                        origin.map_or_else(|| uid.to_string(), |origin| origin.reference.clone())
-                    };
                     return Err(MigrationError::VolumeOfOtherGuest {
-                        volume: name(
+                        volume: name_for_users(
                             ledger.volumes.get(&volume).and_then(|record| record.volume.origin.as_ref()),
                             volume,
                         ),
-                        guest: name(
+                        guest: name_for_users(
                             ledger.instances.get(&guest).and_then(|record| record.instance.origin.as_ref()),
                             guest,
                         ),
@@ -163,8 +160,11 @@ impl Migrations {
         cancelled: Cancelled,
     ) -> Result<Channel> {
         let address = migration.peer_address.ok_or(MigrationError::NoTargetAddress)?;
-        let connecting =
-            rempart_identity::host_to_host::connect(&self.context.credentials, address, &migration.peer_key);
+        let connecting = rempart_mutual_tls::host_to_host::connect(
+            &self.context.credentials,
+            address,
+            &migration.peer_key,
+        );
         let stream = self
             .runtime
             .block_on(connecting)
@@ -300,7 +300,7 @@ impl Migrations {
             let opened = if is_required {
                 File::open(&path).map(Some)
             } else {
-                or_missing(crate::console::log::open(&path, false))
+                or_missing(crate::serial_log::open(&path, false))
             };
             let Some(file) = opened.map_err(DiskError::at(&path))? else { continue };
             let found = file.metadata()?;
@@ -389,7 +389,7 @@ impl Migrations {
         channel.cancelled = cancelled;
         let run_dir = migration.instance().map(|uid| self.context.executor.host.data.run_dir(uid));
         let output = run_dir
-            .and_then(|run_dir| crate::console::log::since(&run_dir, serial_log_bytes).ok())
+            .and_then(|run_dir| crate::serial_log::since(&run_dir, serial_log_bytes).ok())
             .unwrap_or_default();
         channel
             .send(&HandOver { serial_output: base64::engine::general_purpose::STANDARD.encode(output) })

@@ -125,7 +125,7 @@ impl Migrations {
         let output =
             base64::engine::general_purpose::STANDARD.decode(handover.serial_output).unwrap_or_default();
         if let Some(instance) = migration.instance().filter(|_| !output.is_empty()) {
-            crate::console::log::append(&self.context.executor.host.data.run_dir(instance), &output).ok();
+            crate::serial_log::append(&self.context.executor.host.data.run_dir(instance), &output).ok();
         }
         let outcome = self.take_over_with(migration.uid, || channel.receive().unwrap_or_default());
         channel.reply(outcome)

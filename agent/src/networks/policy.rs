@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
-use rempart_identity::file::write_public;
+use rempart_mutual_tls::file::write_public;
 use rempart_net::{HostPolicy, HostSurvey, ProviderLinkSurvey, ProviderNetwork};
 use rempart_proto::agent::v1 as wire;
 

@@ -15,6 +15,7 @@ use crate::desired::Object;
 use crate::execute::Executor;
 use crate::ledger::LedgerSnapshot;
 use crate::plan::Claim;
+use crate::report::scope::RoundScope;
 use crate::vm::HypervisorError;
 use crate::world::ObservedHost;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,30 +23,6 @@ use std::time::{Duration, Instant};
 
 #[cfg(test)]
 mod tests;
-
-/// The scope of a round.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum RoundScope {
-    /// The whole host.
-    Everything,
-    /// These objects, some of which may no longer exist.
-    Objects(BTreeSet<Object>),
-}
-
-impl RoundScope {
-    /// Whether the round covers the whole host.
-    pub fn is_everything(&self) -> bool {
-        *self == Self::Everything
-    }
-
-    /// Whether the round covers this object.
-    pub fn contains(&self, object: &Object) -> bool {
-        match self {
-            Self::Everything => true,
-            Self::Objects(objects) => objects.contains(object),
-        }
-    }
-}
 
 /// The ledger and the host, as observed at the start of a round.
 pub(super) struct RoundInput {

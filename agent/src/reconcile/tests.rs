@@ -6,10 +6,9 @@ use crate::disk::fetch::ImageSource;
 use crate::disk::fetch::tests::MockBlobService;
 use crate::disk::image::ImageStore;
 use crate::disk::local::LocalDisks;
-use crate::execute::SharedLedger;
 use crate::layout::{DataDir, DataDirLock};
-use crate::ledger::Ledger;
 use crate::ledger::power::SelfStopCause;
+use crate::ledger::{Ledger, SharedLedger};
 use crate::plan::tests::{INSTANCE, VOLUME, instance, stamp, volume};
 use crate::stop::{StopSender, StopSignal};
 use crate::vm::OffCause;
@@ -75,8 +74,13 @@ impl TestHost {
         let volumes = crate::disk::volumes::Volumes::new(host.data.clone(), ledger.keys().clone());
         let backups = Backups::new(controllers.clone(), volumes.clone(), 1, 0, stop.clone());
         let source = ImageSource::new(controllers, stop.clone());
-        let disks =
-            Arc::new(LocalDisks { volumes, images: host.images.clone(), source, backups, offered_mib: None });
+        let disks = Arc::new(LocalDisks {
+            volumes,
+            images: host.images.clone(),
+            source,
+            backups: Arc::new(backups),
+            offered_mib: None,
+        });
         let executor = Executor {
             host,
             hypervisor: self.hypervisor.clone(),
@@ -84,6 +88,9 @@ impl TestHost {
             image_grace: Duration::from_secs(3600),
             ledger: ledger.clone(),
             networks: None,
+            gpus: Default::default(),
+            services: Default::default(),
+            uploads: Default::default(),
         };
         let (core, notify, observations) = Reconciler::new(executor, POLL_INTERVAL);
         let task = tokio::spawn(async {});

@@ -218,7 +218,7 @@ fn reports_are_incremental_and_bounded() {
     }
     let sizes: Vec<usize> =
         difference(Some(&now), &later).iter().map(|m| m.volumes.len() + m.instances.len()).collect();
-    assert_eq!(sizes.iter().max(), Some(&OBJECTS_PER_MESSAGE));
+    assert_eq!(sizes.iter().max(), Some(&messages::OBJECTS_PER_MESSAGE));
     assert_eq!(sizes.iter().sum::<usize>(), 1200 + 1);
 }
 

@@ -1,7 +1,8 @@
 //! Builds each session's Hello: this host's identity and capabilities.
 
 use crate::desired::wire::stamp_message;
-use crate::execute::SharedLedger;
+use crate::gpus::Gpus;
+use crate::ledger::SharedLedger;
 use crate::memory::MemoryOffer;
 use crate::vm::{Acceleration, Hypervisor, HypervisorSurvey};
 use rempart_proto::agent::v1 as wire;
@@ -33,6 +34,8 @@ pub struct HelloSource {
     pub hypervisor: Arc<dyn Hypervisor>,
     /// The ledger, for its stamp.
     pub ledger: SharedLedger,
+    /// The host's GPUs.
+    pub gpus: Gpus,
 }
 
 impl HelloSource {
@@ -71,7 +74,7 @@ impl HelloSource {
             underlay: self.underlay.clone(),
             supports_grpc: self.underlay.is_some() && rempart_net::proxy_supports_grpc(),
             migration: self.migration,
-            gpus: self.ledger.gpus().report(),
+            gpus: self.gpus.report(),
             networks: ledger.networks.keys().map(Uuid::to_string).collect(),
         }
     }

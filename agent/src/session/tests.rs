@@ -23,6 +23,7 @@ fn dial(host: &TestHost, agent: &TestAgent, controllers: &[&str]) -> JoinHandle<
         underlay: None,
         hypervisor: host.hypervisor.clone(),
         ledger: agent.ledger.clone(),
+        gpus: Default::default(),
     };
     let controllers = controllers.iter().map(ToString::to_string).collect();
     let controllers = crate::identity::tests::controllers(controllers);
@@ -34,6 +35,7 @@ fn dial(host: &TestHost, agent: &TestAgent, controllers: &[&str]) -> JoinHandle<
         consoles: Consoles::new(
             crate::disk::volumes::Volumes::new(data, agent.ledger.keys().clone()),
             agent.ledger.clone(),
+            Default::default(),
             host.hypervisor.clone(),
             controllers.clone(),
             None,
@@ -61,7 +63,7 @@ async fn desired_state_is_applied_and_reported() {
     let hello = controller.hello().await;
     assert_eq!((hello.host.as_str(), hello.boot_id.as_str(), hello.ledger), ("host-1", "boot-1", None));
     assert_eq!(hello.virtualization.unwrap().acceleration(), wire::Acceleration::Emulation);
-    assert_eq!(controller.caller(), Some(rempart_identity::Identity::Host("host-1".into())));
+    assert_eq!(controller.caller(), Some(rempart_mutual_tls::Identity::Host("host-1".into())));
     controller.reported(reports_running).await;
     // Changes and unexpected domains follow on the same stream.
     controller.push(desired(2, false));

@@ -10,6 +10,7 @@
 
 use super::{Acceleration, Firmware, Guest, GuestNic};
 use crate::disk::uefi_variables;
+use crate::firmware::UefiImage;
 use devices::{
     Audio, Balloon, Channel, ChannelTarget, Controller, Devices, Graphics, Input, Interface, InterfaceDriver,
     InterfaceModel, Listen, Log, MacAddress, Mtu, NamedElement, PortTarget, Rng, RngBackend, Serial,
@@ -71,15 +72,6 @@ pub struct DefinitionFacts {
     pub uefi: Option<UefiImage>,
     /// Firmware that can enforce Secure Boot, if there is one.
     pub secure_uefi: Option<UefiImage>,
-}
-
-/// A build of OVMF on this host.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UefiImage {
-    /// The code, mapped read-only.
-    pub code: PathBuf,
-    /// Template for a guest's variable store.
-    pub variables_template: PathBuf,
 }
 
 /// A reason why a guest cannot be defined, independent of the hypervisor.

@@ -6,12 +6,12 @@
 
 mod change_notifier;
 pub mod definition;
-pub mod firmware;
 pub mod guest_hardware;
 pub(crate) mod guest_log;
 mod host_shutdown;
 pub mod libvirt;
 pub mod migration;
+pub mod pci_function;
 pub mod simulated;
 pub(crate) mod sockets;
 pub mod virtualization;
@@ -19,8 +19,8 @@ pub mod virtualization;
 use crate::desired::VolumeLimits;
 use crate::disk::bitmaps::DirtyBitmaps;
 use crate::disk::source::DiskSource;
-use crate::gpus::PciFunction;
 use crate::keys::VolumeKey;
+use crate::vm::pci_function::PciFunction;
 pub(crate) use change_notifier::ChangeNotifier;
 pub use change_notifier::ChangedDomains;
 pub use definition::AttachedDevices;

@@ -1,12 +1,12 @@
 //! One backup in a real repository, and a mock controller that gives hosts its location and keys.
 
 use rempart_agent::keys::VolumeKey;
+use rempart_backup_repository::index::IndexHeader;
+use rempart_backup_repository::key::Identity;
+use rempart_backup_repository::location::Location;
+use rempart_backup_repository::seal::{host_keys, volume_key};
+use rempart_backup_repository::{Repository, SourceDisk, Store};
 use rempart_proto::backup::v1 as wire;
-use rempart_vault::index::IndexHeader;
-use rempart_vault::key::Identity;
-use rempart_vault::location::Location;
-use rempart_vault::seal::{host_keys, volume_key};
-use rempart_vault::{Repository, SourceDisk, Store};
 use std::path::Path;
 use std::process::Command;
 use std::{fs, io};

@@ -1,6 +1,6 @@
 //! An in-process mock controller, reached over real connections, for fetching images, uploading captures and restoring a backup.
 
-use rempart_identity::{Ca, Credentials, Identity, Key, accept};
+use rempart_mutual_tls::{Ca, Credentials, Identity, Key, accept};
 use rempart_proto::backup::v1::backups_server::BackupsServer;
 use rempart_proto::blob::v1 as wire;
 use rempart_proto::blob::v1::blobs_server::{Blobs, BlobsServer};

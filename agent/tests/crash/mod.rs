@@ -23,16 +23,16 @@ use rempart_agent::disk::image::ImageStore;
 use rempart_agent::disk::local::LocalDisks;
 use rempart_agent::disk::volume;
 use rempart_agent::disk::volumes::Volumes;
-use rempart_agent::execute::{Executor, SharedLedger};
+use rempart_agent::execute::Executor;
 use rempart_agent::identity::Controllers;
 use rempart_agent::layout::DataDir;
-use rempart_agent::ledger::Ledger;
+use rempart_agent::ledger::{Ledger, SharedLedger};
 use rempart_agent::networks::Networks;
 use rempart_agent::plan::{self, Action, ButtonPress, PlanInput};
 use rempart_agent::stop::StopSender;
 use rempart_agent::vm::libvirt::Libvirt;
 use rempart_agent::world::HostContext;
-use rempart_identity::Identity;
+use rempart_mutual_tls::Identity;
 use rempart_net::{DataPlane, LocalNic, Mac, Network, NetworkSpec, Subnet};
 use rustix::process::{Pid, Signal, kill_process};
 use sha2::{Digest as _, Sha256};
@@ -746,8 +746,13 @@ fn an_agent() {
         let backups = Backups::new(controllers.clone(), volumes.clone(), 1, 0, stop.clone());
         (ImageSource::new(controllers, stop), backups)
     };
-    let disks =
-        Arc::new(LocalDisks { volumes, images: host.images.clone(), source, backups, offered_mib: None });
+    let disks = Arc::new(LocalDisks {
+        volumes,
+        images: host.images.clone(),
+        source,
+        backups: Arc::new(backups),
+        offered_mib: None,
+    });
     let plane = DataPlane::new(
         rempart_net::HostConfig {
             uplink: rempart_net::UplinkConfig::default(),
@@ -768,6 +773,9 @@ fn an_agent() {
         image_grace: Duration::MAX,
         ledger,
         networks: Some(networks.clone()),
+        gpus: Default::default(),
+        services: Default::default(),
+        uploads: Default::default(),
     };
     let (mut steps, mut pressed, mut sent) = (0, BTreeMap::new(), false);
     // Steps whose effect the plan cannot observe. Each kind runs once per sequence.

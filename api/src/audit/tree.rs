@@ -68,7 +68,6 @@ pub struct AuditStream {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct TreeStatus {
     /// The public key of the checkpoints, in the format of C2SP's `signed-note`.
     pub key: String,

@@ -18,7 +18,6 @@ pub const DEFAULT_WARNING_PERCENT: u32 = 80;
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct BudgetSpec {
     /// The limit, in whole units of the currency; 0..1000000000.
     #[schemars(range(min = 0, max = 1_000_000_000))]
@@ -39,7 +38,6 @@ pub struct BudgetSpec {
 /// Status of a budget.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct BudgetStatus {
     /// State and history.
     #[serde(flatten)]
@@ -50,7 +48,6 @@ pub struct BudgetStatus {
 
 /// The effect of a request on the monthly rate in one currency. One of the two amounts is zero.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct CostChange {
     /// The currency.
     pub currency: String,

@@ -23,7 +23,6 @@ pub const VOLUME: &str = "volume";
 
 /// Something that can have a price.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Item {
     /// The name in price lists and statements.
     pub name: &'static str,
@@ -95,7 +94,6 @@ impl Item {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct PriceListSpec {
     /// The first day, as `2027-02-01`, in UTC. No two lists can have the same.
     #[schemars(length(min = 10, max = 10))]
@@ -114,7 +112,6 @@ pub struct PriceListSpec {
 /// The price of an item.
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct ListedPrice {
     /// `instance`, `stopped-instance`, `gpu`, `volume`, `snapshot`, `backup`, `image`, `public-ip`, `load-balancer`, `nat-gateway`,
     /// `model-endpoint` or `object-storage`.
@@ -163,7 +160,6 @@ pub fn is_currency(text: &str) -> bool {
 
 /// The prices that are in effect, from the price list and from the annotations of SKUs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct CurrentPrices {
     /// The prices. Each SKU that has a price is listed by its name.
     pub items: Vec<CurrentPrice>,
@@ -173,7 +169,6 @@ pub struct CurrentPrices {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct CurrentPrice {
     /// The item, as in a price list.
     pub item: String,

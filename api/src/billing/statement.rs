@@ -13,7 +13,6 @@ pub const MAX_GROUPS: usize = 10_000;
 /// The cost of a month.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Statement {
     /// The month.
     pub month: Month,
@@ -107,7 +106,6 @@ pub struct UnobservedPeriod {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct StatementLine {
     /// An id that no other line of any statement has. It never changes once the month is closed.
     pub id: String,

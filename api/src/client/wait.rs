@@ -25,7 +25,6 @@ pub enum Goal {
 
 /// The reason why the goal is not reached yet. Displays as a user-facing message: `pending. No host has room for it.`
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Progress {
     /// The resource is in transition.
     State {
@@ -45,7 +44,6 @@ pub enum Progress {
 /// The reason why the goal is unreachable without intervention. Displays as the rest of a sentence whose subject is the resource:
 /// `has failed: its image is broken`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Obstacle {
     /// The resource has failed, with a human-readable cause.
     Failed(String),
@@ -63,7 +61,6 @@ pub enum Obstacle {
 
 /// The error of a wait that did not reach its goal.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum WaitError {
     /// The goal is unreachable without intervention.
     #[error("{urn} {by}")]

@@ -21,7 +21,6 @@ pub const DEFAULT_GPU_IMAGE: &str = "model-endpoint-gpu";
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ModelEndpointSpec {
     /// Model in the catalogue.
     #[reference(Model, Strong)]
@@ -74,7 +73,6 @@ pub struct ModelEndpointSpec {
 
 /// An API key of an endpoint. The control plane never sees the key itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct ApiKey {
     /// Name of the key, unique in its endpoint. Limits and token counts apply to each name.
     #[schemars(length(min = 1, max = 64))]
@@ -108,7 +106,6 @@ impl std::fmt::Debug for PrivateKey {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ModelEndpointStatus {
     /// State and history.
     #[serde(flatten)]

@@ -8,7 +8,6 @@ const MAX_LISTED: usize = 12;
 
 /// The reason why no file was selected. Its text follows the name of the repository or folder.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum SelectionError {
     /// There is no model in GGUF format.
     #[error(

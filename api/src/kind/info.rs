@@ -46,7 +46,6 @@ pub enum Verbs {
 ///
 /// The number is the position in the creation order: higher than that of every kind that this one refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Export {
     /// Exported as a definition, which an import creates unless it exists.
     Imported(u16),
@@ -68,7 +67,6 @@ impl Export {
 
 /// Whether workflows create other resources for a resource of a kind. The `delete` workflow then deletes them with it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Parts {
     /// The kind has no parts, or is a composite kind.
     No,

@@ -5,7 +5,6 @@ use serde::Serialize;
 /// A group in the web console's menu, with a position in that group. Global kinds are in the operators' menu.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(tag = "group", content = "position", rename_all = "camelCase")]
-#[non_exhaustive]
 #[allow(missing_docs)]
 pub enum Menu {
     Compute(u16),
@@ -18,7 +17,6 @@ pub enum Menu {
 
 /// A column in the list of a kind. Scripts read columns by position, so a released kind gets new ones only at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Column {
     /// The heading in the CLI, by which the web console also finds its translation.
     pub heading: &'static str,
@@ -32,7 +30,6 @@ pub struct Column {
 /// The meaning of a column's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum ColumnFormat {
     /// The name of the resource.
     Name,

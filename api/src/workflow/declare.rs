@@ -7,7 +7,6 @@ use crate::{Kind, Parts};
 
 /// The declaration of a workflow.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub struct WorkflowInfo {
     /// The last segment of its path.
     pub name: &'static str,
@@ -33,7 +32,6 @@ macro_rules! workflows {
         /// A workflow with its request body.
         #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(tag = "workflow", content = "body")]
-        #[non_exhaustive]
         pub enum Workflow {
             $(#[doc = $summary] #[serde(rename = $name)] $workflow($request),)+
         }

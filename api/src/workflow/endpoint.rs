@@ -9,7 +9,6 @@ use crate::inference::{ApiKey, PrivateKey};
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[non_exhaustive]
 pub struct Serve {
     /// Name of the model in the catalogue; required for a new endpoint.
     pub model: Option<String>,
@@ -54,7 +53,6 @@ pub struct Serve {
 /// Request body of `revoke-key`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct RevokeKey {
     /// Name of the API key.
     pub name: String,

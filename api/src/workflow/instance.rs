@@ -12,7 +12,6 @@ use crate::{StringMap, Urn};
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[non_exhaustive]
 pub struct Launch {
     /// Name of the image to boot. The tenant's images take precedence over shared ones; `public/NAME` selects a shared one.
     /// An ISO image is attached as a CD, and the boot volume is blank.
@@ -103,7 +102,6 @@ impl std::fmt::Debug for UserData {
 /// A data volume of a new instance.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct DataVolume {
     /// Name of the volume.
     pub name: String,
@@ -118,7 +116,6 @@ pub struct DataVolume {
 /// caller lacks the permission or quota for that, the instance gets no NIC and the plan has a warning.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[non_exhaustive]
 pub struct NetworkOptions {
     /// Creates no NIC.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -143,7 +140,6 @@ pub struct NetworkOptions {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Restore {
     /// Name of an instance backup.
     pub backup: String,
@@ -174,7 +170,6 @@ pub struct Restore {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "ResizeWorkflow")]
-#[non_exhaustive]
 pub struct Resize {
     /// Name of the new instance SKU.
     pub sku: String,
@@ -184,7 +179,6 @@ pub struct Resize {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[non_exhaustive]
 pub struct Rebuild {
     /// Name of the image, as for a launch; defaults to that of the current boot volume.
     pub image: Option<String>,
@@ -208,7 +202,6 @@ pub struct Rebuild {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(rename = "DeleteWorkflow")]
-#[non_exhaustive]
 pub struct Delete {
     /// The data volumes of an instance to delete.
     pub data_volumes: DataVolumes,

@@ -12,7 +12,6 @@ use crate::load_balancer::PortMode;
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[non_exhaustive]
 pub struct ConfigureBalancer {
     /// Creates the balancer and its NIC. The request is refused if the balancer exists.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -89,7 +88,6 @@ pub struct ConfigureBalancer {
 /// A port of a balancer, and the port of its members.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[non_exhaustive]
 pub struct PortMapping {
     /// The port that clients connect to.
     pub port: u32,
@@ -106,7 +104,6 @@ pub struct PortMapping {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[non_exhaustive]
 pub struct HealthCheckChange {
     /// Removes the checks.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

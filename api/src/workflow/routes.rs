@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[non_exhaustive]
 pub struct CreateNatGateway {
     /// Name of the network; defaults to `default`.
     pub network: Option<String>,
@@ -26,7 +25,6 @@ pub struct CreateNatGateway {
 /// Request body of `edit-routes`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[non_exhaustive]
 pub struct EditRoutes {
     /// Name of the route table; defaults to the network's only one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -44,7 +42,6 @@ pub struct EditRoutes {
 /// A route for `edit-routes`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[non_exhaustive]
 pub struct NewRoute {
     /// A CIDR block, or a single address.
     pub destination: String,

@@ -9,9 +9,10 @@ mod help;
 use clap::Subcommand;
 use rempart_api::Kind;
 
-use crate::args::{Command, Delete, DeleteArgs, Explain, ExplainArgs, Get, GetArgs, List, ListArgs};
+use crate::args::{Command, List, ListArgs};
 use crate::commands::change::{Edit, EditArgs, Grow, Label, LabelArgs};
 use crate::commands::protection::{Protection, ProtectionArgs};
+use crate::commands::resources::args::{Delete, DeleteArgs, Explain, ExplainArgs, Get, GetArgs};
 use crate::commands::{
     cluster, console, create, failover, host, image, launch, migration, model, net, power, public_ip,
     rebuild, resize, routes, security_group, ssh, ssh_key, volume,

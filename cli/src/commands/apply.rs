@@ -6,6 +6,7 @@
 mod atomic;
 mod documents;
 mod dry_run;
+pub(crate) mod retention;
 mod unknown;
 mod write;
 
@@ -14,16 +15,12 @@ use std::path::PathBuf;
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Map, Value};
 
-use crate::args::WaitOptions;
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::input;
-use crate::plumbing::kinds;
-use crate::plumbing::output;
 use crate::plumbing::screen::Format;
-use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::untrusted::sanitise;
+use crate::plumbing::wait::{self, Goal, WaitOptions};
+use crate::plumbing::{argument, input, kinds, output};
 pub(crate) use documents::documents;
 use unknown::UnknownField;
 use write::write;

@@ -9,9 +9,10 @@ use rempart_api::audit::{AuditEntry, AuditQuery};
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output;
 use crate::plumbing::quantity::now_ms;
-use crate::plumbing::screen::{Tone, sanitise};
+use crate::plumbing::screen::Tone;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
+use crate::plumbing::untrusted::sanitise;
 
 /// Arguments of `audit`.
 #[derive(Debug, clap::Args)]

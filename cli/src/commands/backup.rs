@@ -6,16 +6,16 @@ use rempart_api::workflow::{self as api, ChangeAction, Workflow};
 use rempart_api::{Kind, Reference, ResourceView, Urn};
 use serde_json::{Value, json};
 
-use crate::args::{Consent, WaitOptions};
-use crate::commands::import::is_same_sku;
 use crate::commands::launch::NetworkOptions;
 use crate::commands::resize::{restarts, wait_for_change};
 use crate::commands::snapshot::source;
+use crate::plumbing::catalogue::is_same_sku;
 use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::quantity::mebibytes;
-use crate::plumbing::session::{Session, full_name, referred};
-use crate::plumbing::terminal::confirm;
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::session::{Session, referred};
+use crate::plumbing::terminal::{Consent, confirm};
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 use crate::plumbing::workflow::{self, DryRunOption, PendingWorkflow, name_beside};
 use crate::plumbing::{argument, output};
 
@@ -244,15 +244,17 @@ async fn restore_instance(session: &Session<'_>, backup: &Urn, restore: &Restore
     let sku_name = |kind, argument: &Option<String>| {
         argument.as_deref().map(|argument| name_beside(session, &to, kind, argument)).transpose()
     };
-    let mut request = api::Restore::default();
-    request.backup = backup.name().to_owned();
-    request.backup_workspace = (to.workspace() != backup.workspace()).then(|| backup.workspace().to_owned());
-    request.sku = sku_name(Kind::InstanceSku, &restore.sku)?;
-    request.volume_sku = sku_name(Kind::StorageSku, &restore.volume_sku)?;
-    request.zone = restore.zone.clone();
-    request.network = restore.network.request(session, &to)?;
-    request.start = restore.start;
-    (request.in_place, request.keep_volumes) = (restore.in_place, restore.keep_volumes);
+    let request = api::Restore {
+        backup: backup.name().to_owned(),
+        backup_workspace: (to.workspace() != backup.workspace()).then(|| backup.workspace().to_owned()),
+        sku: sku_name(Kind::InstanceSku, &restore.sku)?,
+        volume_sku: sku_name(Kind::StorageSku, &restore.volume_sku)?,
+        zone: restore.zone.clone(),
+        network: restore.network.request(session, &to)?,
+        start: restore.start,
+        in_place: restore.in_place,
+        keep_volumes: restore.keep_volumes,
+    };
     let request = Workflow::Restore(Box::new(request));
     if restore.dry_run.dry_run {
         return workflow::print_plan(session, &workflow::plan(session, &to, &request).await?);

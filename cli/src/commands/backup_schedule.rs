@@ -3,17 +3,17 @@
 use std::io::IsTerminal as _;
 
 use rempart_api::backup::ScheduleSpec;
-use rempart_api::workflow::{ChangeAction, Plan};
-use rempart_api::{Kind, Reference, Urn, safeguards};
+use rempart_api::{Kind, Reference, safeguards};
 use serde_json::{Value, json};
 
-use crate::args::Consent;
+use crate::commands::apply::retention::list_released;
 use crate::commands::change::{merge_fields, update_fields};
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::output;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::terminal::confirm;
+use crate::plumbing::session::Session;
+use crate::plumbing::terminal::{Consent, confirm};
 use crate::plumbing::workflow::{self, DryRunOption};
 
 /// Subcommands of `backup-schedule`.
@@ -179,27 +179,6 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
     };
     session.screen.note(&format!("{verb} {}.", full_name(&schedule)));
     output::one(session.screen, Kind::BackupSchedule, &view)
-}
-
-/// Lists the backups that writing `body` to a schedule would release, and returns whether there are any.
-pub(crate) async fn list_released(session: &Session<'_>, schedule: &Urn, body: &Value) -> Result<bool> {
-    let plan = plan(session, schedule, body).await?;
-    let released: Vec<&Urn> = plan.resources(ChangeAction::Delete).collect();
-    if !released.is_empty() {
-        session.screen.note(&format!("With this change, {} will delete these backups:", full_name(schedule)));
-        released.iter().for_each(|backup| session.screen.note(&format!("  {}", backup.name())));
-        plan.warnings.iter().for_each(|warning| workflow::warn(session, warning));
-    }
-    Ok(!released.is_empty())
-}
-
-/// Returns the plan of a write.
-async fn plan(session: &Session<'_>, schedule: &Urn, body: &Value) -> Result<Plan> {
-    match session.client.plan_put(schedule, body).await {
-        Err(error) if error.is_transient() => Err(session.failure("write", schedule, &error)),
-        // The write itself reports any other refusal.
-        plan => Ok(plan.unwrap_or_default()),
-    }
 }
 
 #[cfg(test)]

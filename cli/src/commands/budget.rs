@@ -6,11 +6,11 @@ use rempart_api::Kind;
 use serde_json::{Value, json};
 
 use crate::commands::change::{merge_fields, update_fields};
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output;
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
+use crate::plumbing::{argument, output};
 
 /// Subcommands of `budget`.
 #[derive(Debug, clap::Subcommand)]

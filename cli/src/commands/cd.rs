@@ -4,10 +4,11 @@ use rempart_api::Kind;
 use rempart_api::cd::{AttachCd, EjectCd};
 use rempart_api::workflow::Workflow;
 
-use crate::commands::launch::image_name;
 use crate::plumbing::argument;
+use crate::plumbing::catalogue::image_name;
 use crate::plumbing::failure::Result;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
 use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, InstanceArgs};
 
@@ -51,14 +52,14 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
     let cd = if *drivers { "driver CD" } else { "CD" };
     let (request, outcome) = match command {
         Command::Attach { image, .. } => {
-            let mut attach = AttachCd::default();
-            attach.drivers = *drivers;
-            attach.image = image_name(session, &instance, Some(image)).await?.unwrap_or_default();
+            let attach = AttachCd {
+                drivers: *drivers,
+                image: image_name(session, &instance, Some(image)).await?.unwrap_or_default(),
+            };
             (Workflow::AttachCd(attach), format!("has the {cd} {image}"))
         }
         Command::Eject { .. } => {
-            let mut eject = EjectCd::default();
-            eject.drivers = *drivers;
+            let eject = EjectCd { drivers: *drivers };
             (Workflow::EjectCd(eject), format!("has no {cd}"))
         }
     };

@@ -6,14 +6,13 @@ use std::path::PathBuf;
 use rempart_api::{Kind, ProblemType, ResourceView, Urn, safeguards};
 use serde_json::{Value, json};
 
-use crate::args::WaitOptions;
 use crate::commands::apply;
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::kinds::KindName;
+use crate::plumbing::kinds::{KindName, full_name};
 use crate::plumbing::output;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::session::Session;
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 
 /// Arguments of `label`.
 #[derive(Debug, clap::Args)]

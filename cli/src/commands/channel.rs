@@ -13,9 +13,10 @@ use serde_json::json;
 
 use crate::commands::change::merge_fields;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
+use crate::plumbing::untrusted::sanitise;
 use crate::plumbing::{argument, output, workflow};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);

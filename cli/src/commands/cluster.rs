@@ -8,12 +8,12 @@ use rempart_api::ProblemType;
 use rempart_api::cluster::{Replica, ReplicaList, ReplicaRole};
 use tokio::time::{Instant, sleep};
 
-use crate::args::{Consent, WaitOptions};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::screen::Tone;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
-use crate::plumbing::terminal::confirm;
+use crate::plumbing::terminal::{Consent, confirm};
+use crate::plumbing::wait::WaitOptions;
 use crate::plumbing::{argument, output};
 
 mod backup;

@@ -15,10 +15,11 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::mpsc;
 
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::screen::Format;
-use crate::plumbing::screen::{Screen, sanitise};
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::screen::{Format, Screen};
+use crate::plumbing::session::Session;
 use crate::plumbing::terminal::TerminalModeGuard;
+use crate::plumbing::untrusted::sanitise;
 use crate::plumbing::{argument, output};
 
 /// Arguments of `console`.

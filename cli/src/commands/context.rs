@@ -10,14 +10,13 @@ use rempart_api::client::TokenSigner;
 use rempart_api::{Kind, Urn, check_name};
 use serde_json::json;
 
-use crate::args::Consent;
-use crate::plumbing::config::{Config, Context, Secret, read_private};
+use crate::plumbing::config::{Config, Context, ContextOverrides, Secret, check_exists, read_private};
 use crate::plumbing::credential::{PrivateKey, TokenSource, check_token, signer};
-use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::screen::Screen;
-use crate::plumbing::session::{ContextOverrides, Session, Settings, absolute, check_server};
+use crate::plumbing::session::{Session, Settings, absolute, check_server};
 use crate::plumbing::table::{Cell, render};
-use crate::plumbing::terminal::{self, confirm};
+use crate::plumbing::terminal::{self, Consent, confirm};
 use crate::plumbing::{input, output};
 
 /// Subcommands of `context`.
@@ -134,15 +133,6 @@ fn print_result(screen: &Screen, name: &str, details: &serde_json::Value) -> Res
         result.extend(details.clone());
     }
     output::value(screen, &result)
-}
-
-pub(super) fn check_exists(config: &Config, name: &str) -> Result<()> {
-    if config.contexts.contains_key(name) {
-        return Ok(());
-    }
-    let known: Vec<&str> = config.contexts.keys().map(String::as_str).collect();
-    Err(Failure::new(Exit::NotFound, format!("context {name:?} not found"))
-        .next(format!("Known: {}", if known.is_empty() { "none".to_owned() } else { known.join(", ") })))
 }
 
 async fn add(

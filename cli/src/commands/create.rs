@@ -6,13 +6,13 @@ use rempart_api::workflow::{CreateNetwork, Workflow};
 use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
 
-use crate::args::WaitOptions;
-use crate::commands::launch::{find_image, storage_sku};
 use crate::plumbing::argument::{self, Parsed};
+use crate::plumbing::catalogue::{find_image, storage_sku};
 use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::output;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::session::Session;
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 use crate::plumbing::workflow::{self, DryRunOption, name_beside};
 
 /// Subcommands of `create`.
@@ -213,11 +213,15 @@ async fn wait_and_print(session: &Session<'_>, urn: &Urn) -> Result<()> {
 
 async fn network(session: &Session<'_>, new: &NewNetwork) -> Result<()> {
     let network = session.urn(Kind::Network, &new.name)?;
-    let mut request = CreateNetwork::default();
-    request.cidr = new.cidr.clone();
-    request.provider_network = new.provider_network.clone();
-    request.sku =
-        new.sku.as_deref().map(|sku| name_beside(session, &network, Kind::NetworkSku, sku)).transpose()?;
+    let request = CreateNetwork {
+        cidr: new.cidr.clone(),
+        provider_network: new.provider_network.clone(),
+        sku: new
+            .sku
+            .as_deref()
+            .map(|sku| name_beside(session, &network, Kind::NetworkSku, sku))
+            .transpose()?,
+    };
     let request = Workflow::CreateNetwork(request);
     if new.dry_run.dry_run {
         return workflow::print_plan(session, &workflow::plan(session, &network, &request).await?);

@@ -4,16 +4,17 @@ use std::fs::File;
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
-use rempart_dependence::facts::{BUILT_IN, Term};
-use rempart_dependence::verify::{Difference, Verdict, verify};
-use rempart_dependence::{
+use rempart_dependence_report::facts::{BUILT_IN, Term};
+use rempart_dependence_report::verify::{Difference, Verdict, verify};
+use rempart_dependence_report::{
     ColumnRole, Cost, DateOrder, DecimalMark, Facts, Language, Method, Problem, Rate, ReadOptions,
     ReportRequest, RowFilter, classification, configuration, page, report, rows, terminal,
 };
 
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output;
-use crate::plumbing::screen::{Screen, sanitise};
+use crate::plumbing::screen::Screen;
+use crate::plumbing::untrusted::sanitise;
 
 /// `dependence`
 #[derive(Debug, Clone, clap::Args)]
@@ -286,7 +287,7 @@ async fn execute(arguments: Dependence, language: Language, screen: &Screen) -> 
 async fn run_blocking<T: Send + 'static>(
     screen: &Screen,
     language: Language,
-    work: impl FnOnce() -> rempart_dependence::Result<T> + Send + 'static,
+    work: impl FnOnce() -> rempart_dependence_report::Result<T> + Send + 'static,
 ) -> Result<T> {
     let _reading = screen.progress(language.choose("reading", "lecture"));
     let result =
@@ -295,7 +296,7 @@ async fn run_blocking<T: Send + 'static>(
 }
 
 /// Writes a Terraform configuration into a directory, without replacing any file.
-fn translate(files: &[PathBuf], at: &Path) -> rempart_dependence::Result<()> {
+fn translate(files: &[PathBuf], at: &Path) -> rempart_dependence_report::Result<()> {
     let hcl = configuration(files)?;
     if hcl.is_empty() {
         return Err(Problem::new(
@@ -314,7 +315,7 @@ fn translate(files: &[PathBuf], at: &Path) -> rempart_dependence::Result<()> {
 }
 
 /// Writes a file that must not exist, because the user may have edited an earlier one.
-fn create(path: &Path, text: &str) -> rempart_dependence::Result<()> {
+fn create(path: &Path, text: &str) -> rempart_dependence_report::Result<()> {
     let written = File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
     written.map_err(|error| unwritable(path, &error))
 }
@@ -382,12 +383,12 @@ fn print_verdict(verdict: &Verdict, language: Language, screen: &Screen) -> Resu
     )))
 }
 
-fn text(path: &Path) -> rempart_dependence::Result<String> {
+fn text(path: &Path) -> rempart_dependence_report::Result<String> {
     std::fs::read_to_string(path).map_err(|error| Problem::file(path, &error))
 }
 
 impl ReportOptions {
-    fn question(self, files: Vec<PathBuf>) -> rempart_dependence::Result<ReportRequest> {
+    fn question(self, files: Vec<PathBuf>) -> rempart_dependence_report::Result<ReportRequest> {
         let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let mut facts = Facts::built_in()?;
         for path in &self.facts {

@@ -14,14 +14,14 @@ use rempart_api::workflow::{self as api, Workflow};
 use rempart_api::{Condition, Kind, Phase, ResourceView, Urn};
 use serde_json::json;
 
-use crate::args::{Consent, WaitOptions};
 use crate::commands::resize::restarts;
 use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::screen::Format;
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::terminal::confirm;
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::session::Session;
+use crate::plumbing::terminal::{Consent, confirm};
+use crate::plumbing::untrusted::sanitise;
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 use crate::plumbing::workflow::{self, DryRunOption, PendingWorkflow, name_beside};
 use crate::plumbing::{argument, input, output};
 

@@ -42,11 +42,13 @@ use rempart_api::storage::BootMode;
 use rempart_api::{Kind, ResourceView, Urn};
 use sha2::{Digest as _, Sha256};
 
-use crate::commands::import::is_same_sku;
 use crate::commands::resources::request_deletion;
+use crate::plumbing::atomic_file;
+use crate::plumbing::catalogue::is_same_sku;
 use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::screen::Format;
-use crate::plumbing::session::{Session, full_name, referred};
+use crate::plumbing::session::{Session, referred};
 use crate::plumbing::{argument, output};
 pub(crate) use definitions::{document, named_instance};
 pub(crate) use instance::{BOOT, volumes as instance_volumes};
@@ -318,9 +320,7 @@ impl Exporter<'_> {
     fn write(&mut self, file: &str, content: impl AsRef<[u8]>) -> Result<()> {
         let path = self.directory.join(file);
         create_directory(path.parent().unwrap_or(&self.directory))?;
-        let new = self.directory.join(".file.new");
-        let written = fs::write(&new, &content).and_then(|()| fs::rename(&new, &path));
-        written.map_err(|error| Failure::file("write", &path, &error))?;
+        atomic_file::replace(&path, content.as_ref())?;
         self.manifest.files.insert(file.to_owned(), hex::encode(Sha256::digest(content)));
         Ok(())
     }
@@ -340,7 +340,7 @@ impl Exporter<'_> {
         let all = self.manifest.files.iter().chain(disks).chain(images);
         let sums: String = all.map(|(file, sha256)| format!("{sha256}  {file}\n")).collect();
         let path = self.directory.join(manifest::CHECKSUMS_FILE);
-        fs::write(&path, sums).map_err(|error| Failure::file("write", &path, &error))?;
+        atomic_file::replace(&path, sums.as_bytes())?;
         Ok((self.manifest.clone(), self.refused))
     }
 }

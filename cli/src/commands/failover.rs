@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use crate::commands::change::modify_if_different;
 use crate::plumbing::failure::Result;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
 use crate::plumbing::{argument, output, preflight};
 
 /// Arguments of `set-failover`.

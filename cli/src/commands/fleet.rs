@@ -6,13 +6,12 @@ use rempart_api::fleet::{
 };
 use rempart_api::{Kind, Urn};
 
-use crate::args::Consent;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output;
-use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
-use crate::plumbing::terminal::confirm;
+use crate::plumbing::terminal::{Consent, confirm};
+use crate::plumbing::untrusted::sanitise;
 
 pub(crate) mod gpus;
 mod placements;

@@ -6,12 +6,12 @@ use rempart_api::compute::PowerState;
 use rempart_api::hardware::{HardwareProfile, PROFILE, WATCHDOG};
 use serde_json::{Value, json};
 
-use crate::args::WaitOptions;
 use crate::commands::change::modify_if_different;
 use crate::commands::power::request_action;
 use crate::plumbing::failure::Result;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 use crate::plumbing::{argument, workflow};
 
 /// Arguments of `set-hardware`.

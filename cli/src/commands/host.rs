@@ -10,13 +10,13 @@ use clap::Subcommand;
 use rempart_api::fleet::HostStatus;
 use rempart_api::{Kind, ResourceView};
 
-use crate::args::{Consent, WaitOptions};
 use crate::commands::resources::request_deletion;
 use crate::plumbing::failure::Result;
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::screen::Format;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::terminal::confirm;
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::session::Session;
+use crate::plumbing::terminal::{Consent, confirm};
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 use crate::plumbing::{argument, output};
 
 /// Subcommands of `host`.

@@ -12,7 +12,7 @@ pub(crate) mod pull;
 mod segment;
 mod unpack;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use clap::{Subcommand, ValueEnum};
@@ -21,16 +21,16 @@ use rempart_api::hardware::{HardwareProfile, IMAGE_PROFILE};
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
-use crate::args::WaitOptions;
-use crate::commands::launch::storage_sku;
 use crate::commands::resources::request_deletion;
 use crate::commands::ssh::login;
+use crate::plumbing::catalogue::storage_sku;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::input::check_local_path;
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::quantity::bytes;
 use crate::plumbing::screen::Screen;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::session::Session;
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 use crate::plumbing::{argument, output};
 pub(crate) use content::Content;
 pub(crate) use convert::{
@@ -131,11 +131,15 @@ fn word(value: &impl ValueEnum) -> String {
 /// The annotation that holds the SHA-256 of an image's source file.
 const DIGEST_ANNOTATION: &str = "rempart.image.sha256";
 
-/// Inspects the file before any request is sent.
-pub(crate) fn open(screen: &Screen, upload: &Upload) -> Result<SourceFile> {
+/// Inspects the file before any request is sent. `appliance_notes` lists what an image with or without UEFI loses of an OVA.
+pub(crate) fn open(
+    screen: &Screen,
+    upload: &Upload,
+    appliance_notes: fn(&Path, bool) -> Vec<String>,
+) -> Result<SourceFile> {
     check_local_path(&upload.file)?;
     let source = SourceFile::open(screen, &upload.file, upload.format)?;
-    for note in crate::commands::import::appliance_notes(&upload.file, matches!(upload.boot, Boot::Uefi)) {
+    for note in appliance_notes(&upload.file, matches!(upload.boot, Boot::Uefi)) {
         screen.note(&note);
     }
     Ok(source)

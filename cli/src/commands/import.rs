@@ -19,7 +19,6 @@ mod tenant;
 mod tpm;
 mod volume;
 
-pub(crate) use fitting::is_same_sku;
 pub(crate) use foreign::appliance_notes;
 
 use std::path::PathBuf;
@@ -31,8 +30,9 @@ use serde_json::{Value, json};
 use crate::commands::export::manifest;
 use crate::commands::image;
 use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::output;
-use crate::plumbing::session::{Session, Settings, full_name};
+use crate::plumbing::session::{Session, Settings};
 
 /// `import`
 #[derive(Debug, clap::Args)]
@@ -116,7 +116,9 @@ async fn from_directory(
             manifest::CHECKSUMS_FILE
         );
         if manifest.workspaces.is_empty() {
-            return Err(Failure::usage(message).next("Repeat the command rempart export to finish it"));
+            return Err(
+                Failure::usage(message).next("Run the export again with the same arguments to finish it")
+            );
         }
         session.screen.note(&format!("warning: {message}; only the workspaces in its manifest are imported"));
     }

@@ -2,7 +2,6 @@
 //!
 //! The command is idempotent: matching resources are reused. An existing resource that differs is refused; only `--protect` changes one.
 
-mod catalogue;
 mod guest_files;
 mod network;
 mod ssh_keys;
@@ -19,15 +18,15 @@ use rempart_api::workflow::{
 use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
 
-use crate::args::WaitOptions;
 use crate::plumbing::argument::{self, Parsed};
-use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::session::{Session, full_name, referred};
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::catalogue::image_name;
+use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::missing::missing_workspace;
+use crate::plumbing::session::{Session, referred};
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 use crate::plumbing::workflow::{self, DryRunOption, name_beside};
 use crate::plumbing::{addresses, output};
-pub(crate) use catalogue::{find_image, find_sku, image_name, not_in_catalogue, storage_sku};
-pub(crate) use guest_files::{GuestFiles, missing_ssh_key};
+pub(crate) use guest_files::GuestFiles;
 pub(crate) use network::NetworkOptions;
 
 /// Arguments of `run`.
@@ -128,9 +127,10 @@ struct BootSource {
 fn data_volume(text: &str) -> Parsed<DataVolume> {
     let (name, size) = text.split_once(':').map_or((text, None), |(name, size)| (name, Some(size)));
     rempart_api::check_name(name).map_err(|error| format!("its name {error}"))?;
-    let mut volume = DataVolume::default();
-    volume.name = name.to_owned();
-    volume.size_gb = size.map(argument::gigabytes).transpose().map_err(|why| format!("its size {why}"))?;
+    let volume = DataVolume {
+        name: name.to_owned(),
+        size_gb: size.map(argument::gigabytes).transpose().map_err(|why| format!("its size {why}"))?,
+    };
     Ok(volume)
 }
 
@@ -194,30 +194,32 @@ async fn request(session: &Session<'_>, run: &Run, instance: &Urn, files: GuestF
     let name = |kind, argument: &Option<String>| {
         argument.as_deref().map(|argument| name_beside(session, instance, kind, argument)).transpose()
     };
-    let mut launch = Launch::default();
-    launch.network = run.network.request(session, instance)?;
-    launch.image = image_name(session, instance, run.source.image.as_deref()).await?;
-    launch.boot_volume = name(Kind::BlockStorage, &run.source.boot_volume)?;
-    launch.snapshot = name(Kind::Snapshot, &run.source.snapshot)?;
-    launch.backup = name(Kind::Backup, &run.source.backup)?;
-    launch.sku = name(Kind::InstanceSku, &run.sku)?;
-    launch.volume_sku = name(Kind::StorageSku, &run.volume_sku)?;
-    launch.zone = run.zone.clone();
-    launch.hardware_profile = run.hardware_profile;
-    launch.watchdog = run.watchdog;
-    launch.new_tpm = run.new_tpm;
-    launch.size_gb = run.size_gb;
-    launch.data_volumes = run.data_volumes.clone();
-    launch.ssh_keys = files.ssh_keys;
-    launch.ssh_key_names = files.ssh_key_names;
-    launch.user_data = files.user_data;
-    launch.anti_affinity_group = run.anti_affinity_group.clone();
-    launch.labels = run.labels.iter().cloned().collect();
-    launch.deletion_protection = run.protect;
-    launch.allow_web = run.allow_web;
-    launch.create_workspace = run.create_workspace;
-    launch.stopped = run.no_start;
-    launch.reuse = true;
+    let launch = Launch {
+        network: run.network.request(session, instance)?,
+        image: image_name(session, instance, run.source.image.as_deref()).await?,
+        boot_volume: name(Kind::BlockStorage, &run.source.boot_volume)?,
+        snapshot: name(Kind::Snapshot, &run.source.snapshot)?,
+        backup: name(Kind::Backup, &run.source.backup)?,
+        sku: name(Kind::InstanceSku, &run.sku)?,
+        volume_sku: name(Kind::StorageSku, &run.volume_sku)?,
+        zone: run.zone.clone(),
+        hardware_profile: run.hardware_profile,
+        watchdog: run.watchdog,
+        new_tpm: run.new_tpm,
+        size_gb: run.size_gb,
+        data_volumes: run.data_volumes.clone(),
+        ssh_keys: files.ssh_keys,
+        ssh_key_names: files.ssh_key_names,
+        user_data: files.user_data,
+        anti_affinity_group: run.anti_affinity_group.clone(),
+        labels: run.labels.iter().cloned().collect(),
+        deletion_protection: run.protect,
+        allow_web: run.allow_web,
+        create_workspace: run.create_workspace,
+        stopped: run.no_start,
+        reuse: true,
+        ..Launch::default()
+    };
     Ok(launch)
 }
 
@@ -229,12 +231,6 @@ pub(crate) async fn check_workspace(session: &Session<'_>, urn: &Urn) -> Result<
         Err(failure) if !failure.forbidden => Err(failure),
         _ => Ok(()),
     }
-}
-
-/// Returns the failure for a workspace that `--create-workspace` would create.
-pub(crate) fn missing_workspace(workspace: &Urn) -> Failure {
-    Failure::new(Exit::NotFound, format!("{} not found", full_name(workspace)))
-        .next("To create it, add --create-workspace. To list workspaces: rempart list workspaces")
 }
 
 /// Changes the owner in a part's annotation from workspace `from` to `to`.

@@ -7,23 +7,23 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use rempart_api::client::Client;
+use rempart_api::session::MAX_LISTED_TENANTS;
 use rempart_api::session::Session as Identity;
 use rempart_api::session::device::StartedLogin;
 use rempart_api::{Kind, Urn, check_name};
 use serde_json::json;
 
-use super::{context, web};
-use crate::plumbing::config::{Config, Context, Secret};
+use super::web;
+use crate::plumbing::config::{Config, Context, ContextOverrides, Secret, check_exists};
 use crate::plumbing::credential::TokenSource;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::screen::{Screen, sanitise};
-use crate::plumbing::session::{ContextOverrides, Settings, absolute, check_server};
+use crate::plumbing::screen::Screen;
+use crate::plumbing::session::{Settings, absolute, check_server};
+use crate::plumbing::untrusted::sanitise;
 use crate::plumbing::{output, quantity};
 
 /// The time for which polling continues while the server is unreachable.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(120);
-/// The length at which the server cuts the list of a user's tenants.
-const MAX_LISTED_TENANTS: usize = 100;
 
 /// Arguments of `login`.
 #[derive(Debug, clap::Args)]
@@ -274,7 +274,7 @@ pub(crate) async fn logout(overrides: &ContextOverrides, path: &Path, screen: &S
             Failure::usage("you are not signed in, because no context is selected")
                 .next("To see your contexts: rempart context list")
         })?;
-    context::check_exists(&config, &name)?;
+    check_exists(&config, &name)?;
     let context =
         config.contexts.get_mut(&name).filter(|context| may_overwrite(context)).ok_or_else(|| {
             Failure::usage(format!("context {name} does not come from rempart login"))

@@ -5,13 +5,12 @@ use rempart_api::Kind;
 use rempart_api::client::ClientError;
 use rempart_api::member::{InviteMember, TenantMember};
 
-use crate::args::Consent;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::quantity::now_ms;
-use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
-use crate::plumbing::terminal::confirm;
+use crate::plumbing::terminal::{Consent, confirm};
+use crate::plumbing::untrusted::sanitise;
 use crate::plumbing::{argument, output};
 
 /// Subcommands of `member`.

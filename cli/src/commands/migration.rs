@@ -15,15 +15,14 @@ use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::args::WaitOptions;
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output;
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::quantity::bytes;
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::wait;
-use crate::plumbing::wording::with_full_names;
+use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
+use crate::plumbing::wait::WaitOptions;
+use crate::plumbing::wording::{migration_mode, with_full_names};
+use crate::plumbing::{argument, output, wait};
 
 const LIST_RESOURCES: &str = "To list the instances of all tenants: rempart fleet instances";
 
@@ -127,7 +126,7 @@ pub(crate) async fn migrate(session: &Session<'_>, args: &Migrate) -> Result<()>
     let started = progress_of(&view)?;
     let moving = sanitise(&with_full_names(&started.subject));
     let route = sanitise(&format!("from host {} to host {}", started.source, started.target));
-    session.screen.note(&format!("Migrating {moving} {route} ({}).", mode(started.live)));
+    session.screen.note(&format!("Migrating {moving} {route} ({}).", migration_mode(started.live)));
     if args.wait_options.no_wait {
         session.screen.note(&continues);
         return output::one(session.screen, Kind::Migration, &view);
@@ -288,11 +287,6 @@ fn describe(progress: &MigrationProgress, explanation: Option<String>) -> String
         }
         _ => phase.to_owned(),
     }
-}
-
-/// Returns the name of a migration's mode.
-pub(crate) fn mode(is_live: bool) -> &'static str {
-    if is_live { "live" } else { "cold" }
 }
 
 #[cfg(test)]

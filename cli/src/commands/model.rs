@@ -12,16 +12,14 @@ use rempart_api::inference::{HubToken, ModelSpec, ModelStatus};
 use rempart_api::{Kind, Phase, ResourceView, Urn};
 use serde_json::json;
 
-use crate::args::WaitOptions;
 use crate::commands::change::modify;
 use crate::commands::endpoint;
 use crate::commands::image::sha256_of_parts;
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::input;
-use crate::plumbing::output;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
+use crate::plumbing::wait::{self, Goal, WaitOptions};
+use crate::plumbing::{argument, input, output};
 
 /// Subcommands of `model`.
 #[derive(Debug, Subcommand)]
@@ -146,8 +144,8 @@ pub(crate) async fn upload(session: &Session<'_>, upload: &Upload) -> Result<()>
         let why = format!("{source} has the SHA-256 {digest}, not the expected one");
         return Err(Failure::usage(why).next("Get the file again from its publisher"));
     }
-    let mut spec = ModelSpec::default();
-    (spec.sha256, spec.license) = (Some(digest), Some(upload.license.clone()));
+    let spec =
+        ModelSpec { sha256: Some(digest), license: Some(upload.license.clone()), ..ModelSpec::default() };
     let is_new = create(session, &urn, &spec).await?;
     session.screen.if_interrupted(format!(
         "Interrupted. Repeat the command, or give up: rempart model delete {}",

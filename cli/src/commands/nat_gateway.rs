@@ -46,10 +46,13 @@ rempart nat-gateway delete restores that route.")]
 
 pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let Command::Create { name, subnets, no_routes, public_ip, security_group, zone, dry_run } = command;
-    let mut request = CreateNatGateway::default();
-    (request.network, request.zone) = (session.settings.network.clone(), zone.clone());
-    (request.public_ip, request.security_group) = (public_ip.clone(), security_group.clone());
-    request.subnets = (*no_routes || !subnets.is_empty()).then(|| subnets.clone());
+    let request = CreateNatGateway {
+        network: session.settings.network.clone(),
+        zone: zone.clone(),
+        public_ip: public_ip.clone(),
+        security_group: security_group.clone(),
+        subnets: (*no_routes || !subnets.is_empty()).then(|| subnets.clone()),
+    };
     let (urn, request) = (session.urn(Kind::NatGateway, name)?, Workflow::CreateNatGateway(request));
     if dry_run.dry_run {
         return workflow::print_plan(session, &workflow::plan(session, &urn, &request).await?);

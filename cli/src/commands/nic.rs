@@ -7,7 +7,8 @@ use rempart_api::workflow::{AttachNic, ChangeAction, DetachNic, Workflow};
 
 use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
 use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, InstanceArgs};
 
@@ -54,8 +55,7 @@ guest gets the NIC by hot-plug, and must configure it, usually with DHCP.")]
 pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> {
     let (args, nic, request, outcome) = match command {
         Command::Attach { instance, nic, security_groups, public_ip, addresses } => {
-            let mut attach = AttachNic::default();
-            attach.nic = nic.clone();
+            let mut attach = AttachNic { nic: nic.clone(), ..AttachNic::default() };
             attach.network.name = session.settings.network.clone();
             attach.network.security_groups = security_groups.clone();
             attach.network.public_ip = *public_ip;
@@ -63,8 +63,7 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
             (instance, nic.as_deref(), Workflow::AttachNic(attach), "attached to")
         }
         Command::Detach { instance, nic } => {
-            let mut detach = DetachNic::default();
-            detach.nic = nic.clone();
+            let detach = DetachNic { nic: nic.clone() };
             (instance, Some(nic.as_str()), Workflow::DetachNic(detach), "detached from")
         }
     };

@@ -3,8 +3,8 @@
 use rempart_api::Kind;
 
 use crate::plumbing::failure::Result;
-use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
 use crate::plumbing::{argument, output};
 
 /// Arguments of `password`.

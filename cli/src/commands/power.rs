@@ -5,15 +5,14 @@ use rempart_api::compute::PowerState;
 use rempart_api::workflow::{ChangeAction, DataVolumes, Delete};
 use rempart_api::{Kind, ResourceView, Urn};
 
-use crate::args::{Consent, WaitOptions};
 use crate::commands::resources::{confirm_deletions, note_submitted, plan_deletions, wait_for_deletions};
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output;
-use crate::plumbing::preflight;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
+use crate::plumbing::terminal::Consent;
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 use crate::plumbing::workflow::{self, DryRunOption};
+use crate::plumbing::{argument, output, preflight};
 
 /// Arguments of `start`, `stop` and `restart`.
 #[derive(Debug, clap::Args)]

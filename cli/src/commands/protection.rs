@@ -4,12 +4,10 @@ use rempart_api::protection::{DELETION_PROTECTION, KINDS, ON};
 use serde_json::{Value, json};
 
 use crate::commands::change::modify_if_different;
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::kinds::{KindName, plural};
-use crate::plumbing::output;
-use crate::plumbing::preflight;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::{KindName, full_name, plural};
+use crate::plumbing::session::Session;
+use crate::plumbing::{argument, output, preflight};
 
 /// Arguments of `protect` and `unprotect`.
 #[derive(Debug, clap::Args)]

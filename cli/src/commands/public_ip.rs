@@ -4,7 +4,8 @@ use rempart_api::workflow::{MoveAddress, Workflow};
 use rempart_api::{Kind, Urn};
 
 use crate::plumbing::failure::Result;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
 use crate::plumbing::workflow::{self, DryRunOption};
 use crate::plumbing::{argument, output};
 

@@ -8,15 +8,16 @@ use rempart_api::action::InstanceAction;
 use rempart_api::compute::PowerState;
 use rempart_api::workflow::{self as api, ChangeAction, Workflow};
 
-use crate::args::{Consent, WaitOptions};
-use crate::commands::launch::{GuestFiles, image_name};
+use crate::commands::launch::GuestFiles;
 use crate::commands::power::request_action;
 use crate::commands::resize::{restarts, wait_for_change};
 use crate::plumbing::argument;
+use crate::plumbing::catalogue::image_name;
 use crate::plumbing::failure::Result;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::terminal::confirm;
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
+use crate::plumbing::terminal::{Consent, confirm};
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 use crate::plumbing::workflow::{self, DryRunOption, PendingWorkflow};
 
 /// Arguments of `reinitialize`.
@@ -86,11 +87,12 @@ pub(crate) struct Rebuild {
 
 pub(crate) async fn run(session: &Session<'_>, rebuild: &Rebuild, files: GuestFiles) -> Result<()> {
     let urn = session.urn(Kind::Instance, &rebuild.name)?;
-    let mut request = api::Rebuild::default();
-    request.image = image_name(session, &urn, rebuild.image.as_deref()).await?;
-    request.ssh_keys = files.ssh_keys;
-    request.ssh_key_names = files.ssh_key_names;
-    request.user_data = files.user_data;
+    let request = api::Rebuild {
+        image: image_name(session, &urn, rebuild.image.as_deref()).await?,
+        ssh_keys: files.ssh_keys,
+        ssh_key_names: files.ssh_key_names,
+        user_data: files.user_data,
+    };
     let pending = PendingWorkflow::plan(session, &urn, Workflow::Rebuild(request)).await?;
     if rebuild.dry_run.dry_run {
         return workflow::print_plan(session, &pending.plan);

@@ -6,11 +6,13 @@ use rempart_api::rescue as api;
 use rempart_api::workflow::Workflow;
 use rempart_api::{Kind, Urn};
 
-use crate::commands::launch::{GuestFiles, image_name};
+use crate::commands::launch::GuestFiles;
 use crate::commands::resize::wait_for_change;
 use crate::plumbing::argument;
+use crate::plumbing::catalogue::image_name;
 use crate::plumbing::failure::Result;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
 use crate::plumbing::workflow::{self, InstanceArgs};
 
 /// Arguments of `rescue`.
@@ -35,10 +37,11 @@ pub(crate) struct Rescue {
 pub(crate) async fn enter(session: &Session<'_>, rescue: &Rescue) -> Result<()> {
     let files = GuestFiles::of(session.screen, &rescue.ssh_keys, None).await?;
     let instance = session.urn(Kind::Instance, &rescue.target.instance)?;
-    let mut request = api::Rescue::default();
-    request.image = image_name(session, &instance, rescue.image.as_deref()).await?;
-    request.ssh_keys = files.ssh_keys;
-    request.ssh_key_names = files.ssh_key_names;
+    let request = api::Rescue {
+        image: image_name(session, &instance, rescue.image.as_deref()).await?,
+        ssh_keys: files.ssh_keys,
+        ssh_key_names: files.ssh_key_names,
+    };
     let name = instance.name();
     let outcome =
         format!("is in rescue mode. To log in: rempart ssh {name}; to return: rempart unrescue {name}");

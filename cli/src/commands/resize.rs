@@ -3,13 +3,13 @@
 use rempart_api::workflow::{self as api, ChangeAction, Plan, Workflow};
 use rempart_api::{Kind, Urn};
 
-use crate::args::{Consent, WaitOptions};
 use crate::commands::power::is_on;
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::terminal::confirm;
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
+use crate::plumbing::terminal::{Consent, confirm};
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 use crate::plumbing::workflow::{self, DryRunOption, PendingWorkflow, name_beside};
 
 /// Arguments of `resize`.
@@ -37,8 +37,7 @@ pub(crate) struct Resize {
 
 pub(crate) async fn run(session: &Session<'_>, resize: &Resize) -> Result<()> {
     let urn = session.urn(Kind::Instance, &resize.name)?;
-    let mut request = api::Resize::default();
-    request.sku = name_beside(session, &urn, Kind::InstanceSku, &resize.sku)?;
+    let request = api::Resize { sku: name_beside(session, &urn, Kind::InstanceSku, &resize.sku)? };
     let question =
         format!("Shut {} down to resize it to {}, and start it again?", full_name(&urn), request.sku);
     let pending = PendingWorkflow::plan(session, &urn, Workflow::Resize(request)).await?;

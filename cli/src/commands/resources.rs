@@ -1,24 +1,24 @@
 //! `list`, `get`, `explain` and `delete`, for resources of any kind.
 
+pub(crate) mod args;
+
 use rempart_api::backup::ScheduleStatus;
 use rempart_api::compute::PowerState;
 use rempart_api::standing::{Standing, StandingStep};
 use rempart_api::workflow::{self as api, ChangeAction, Plan, Workflow};
 use rempart_api::{Kind, Urn, Verbs};
 
-use crate::args::{Consent, Delete, Explain, Get, WaitOptions};
-use crate::plumbing::addresses;
+use crate::commands::resources::args::{Delete, Explain, Get};
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::kinds::{plural, word};
+use crate::plumbing::kinds::{full_name, plural, word};
 use crate::plumbing::listing::ListOptions;
-use crate::plumbing::output;
-use crate::plumbing::preflight;
 use crate::plumbing::quantity::{age, now_ms};
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::terminal::confirm;
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::session::Session;
+use crate::plumbing::terminal::{Consent, confirm};
+use crate::plumbing::untrusted::sanitise;
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 use crate::plumbing::workflow::{self, DryRunOption, PendingWorkflow};
+use crate::plumbing::{addresses, output, preflight};
 
 /// `list KIND`
 pub(crate) async fn list(

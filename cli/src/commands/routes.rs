@@ -62,12 +62,10 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
         Command::AddRoute { route, via, replace } => (route, Some(via), *replace),
         Command::RemoveRoute(route) => (route, None, true),
     };
-    let mut request = EditRoutes::default();
-    request.table.clone_from(&route.table);
+    let mut request = EditRoutes { table: route.table.clone(), ..EditRoutes::default() };
     request.remove.extend(removes.then(|| route.destination.clone()));
     if let Some(via) = via {
-        let mut new = NewRoute::default();
-        (new.destination, new.via) = (route.destination.clone(), via.clone());
+        let new = NewRoute { destination: route.destination.clone(), via: via.clone() };
         request.add.push(new);
     }
     let (network, request) = (session.urn(Kind::Network, &route.name)?, Workflow::EditRoutes(request));

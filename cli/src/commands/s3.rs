@@ -10,12 +10,13 @@ use rempart_api::workflow::Workflow;
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
-use crate::args::WaitOptions;
 use crate::commands::change::{merge_fields, update_fields};
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
+use crate::plumbing::untrusted::sanitise;
+use crate::plumbing::wait::WaitOptions;
 use crate::plumbing::workflow::DryRunOption;
 use crate::plumbing::{argument, config, output, quantity, terminal, wait, workflow};
 

@@ -7,13 +7,13 @@ use rempart_api::storage::DECRYPT;
 use rempart_api::{Kind, Reference, Urn};
 use serde_json::{Value, json};
 
-use crate::args::{Consent, WaitOptions};
 use crate::commands::export::instance_volumes;
-use crate::commands::launch::storage_sku;
+use crate::plumbing::catalogue::storage_sku;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::session::{Session, full_name, referred};
-use crate::plumbing::terminal::confirm;
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::{Session, referred};
+use crate::plumbing::terminal::{Consent, confirm};
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 use crate::plumbing::{argument, output};
 
 /// Subcommands of `snapshot`.

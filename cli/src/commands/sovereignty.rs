@@ -13,8 +13,8 @@ mod terminal;
 use std::path::PathBuf;
 
 use rempart_api::Timestamp;
-use rempart_dependence::Language;
-use rempart_dependence::facts::Text;
+use rempart_dependence_report::Language;
+use rempart_dependence_report::facts::Text;
 use serde::Serialize;
 
 use crate::commands::dependence::{language, system_language};
@@ -102,7 +102,7 @@ pub(crate) async fn run(session: &Session<'_>, args: &Sovereignty) -> Result<()>
     };
     let language = args.language.unwrap_or_else(system_language);
     if let Some(at) = &args.page {
-        rempart_dependence::page::check_destination(at)
+        rempart_dependence_report::page::check_destination(at)
             .map_err(|problem| crate::commands::dependence::failure(&problem, language))?;
         std::fs::write(at, page::render(&report, language))
             .map_err(|error| Failure::file("write", at, &error))?;

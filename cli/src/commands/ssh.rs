@@ -22,13 +22,12 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpStream, ToSocketAddrs};
 use tokio::time::timeout;
 
-use crate::args::WaitOptions;
 use crate::plumbing::addresses::Addresses;
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::screen::Format;
 use crate::plumbing::session::Session;
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 
 /// Seconds to wait for a starting instance to power on.
 const START_TIMEOUT_SECONDS: u64 = 120;

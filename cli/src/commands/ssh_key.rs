@@ -7,8 +7,9 @@ use serde_json::json;
 
 use crate::commands::launch::GuestFiles;
 use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::screen::Screen;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::session::Session;
 use crate::plumbing::{argument, input, output};
 
 /// The public keys that `ssh-keygen` creates in `~/.ssh`, in order of preference.

@@ -2,15 +2,16 @@
 
 use std::io::Write as _;
 
+use rempart_api::billing::Grouping;
 use rempart_api::billing::{
     CloseMonth, Cost, ExportFormat, Item, Month, Statement, StatementState, Treatment,
 };
 
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output;
-use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
+use crate::plumbing::untrusted::sanitise;
 
 /// The verbs of `statement`.
 #[derive(Debug, clap::Subcommand)]
@@ -106,8 +107,7 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
 }
 
 fn parse_grouping(text: &str) -> std::result::Result<String, &'static str> {
-    let is_known = matches!(text, "workspace" | "tenant" | "item") || text.starts_with("label:");
-    is_known.then(|| text.to_owned()).ok_or("must be workspace, tenant, item or label:KEY")
+    Grouping::parse(text).map(|_| text.to_owned()).ok_or("must be workspace, tenant, item or label:KEY")
 }
 
 async fn show(session: &Session<'_>, scope: &Scope, grouping: Option<&str>) -> Result<()> {

@@ -9,10 +9,10 @@ use rempart_api::recovery::RecoveryStatus;
 use crate::plumbing::failure::Result;
 use crate::plumbing::output;
 use crate::plumbing::quantity::{age, mebibytes, now_ms};
-use crate::plumbing::screen::Format;
-use crate::plumbing::screen::{Screen, Tone, sanitise};
+use crate::plumbing::screen::{Format, Screen, Tone};
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
+use crate::plumbing::untrusted::sanitise;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 

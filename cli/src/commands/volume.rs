@@ -9,14 +9,12 @@ use rempart_api::storage::Unlock;
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
-use crate::args::WaitOptions;
 use crate::commands::change::modify;
-use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::input;
-use crate::plumbing::output;
-use crate::plumbing::session::{Session, full_name, referred};
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::{Session, referred};
+use crate::plumbing::wait::{self, Goal, WaitOptions};
+use crate::plumbing::{argument, input, output};
 
 /// Subcommands of `volume`.
 #[derive(Debug, clap::Subcommand)]

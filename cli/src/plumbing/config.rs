@@ -4,15 +4,15 @@
 //! line number and never quote the file.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, OpenOptions};
-use std::io::{Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::fs::{self, DirBuilder};
+use std::io::Read as _;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::input;
+use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::{atomic_file, input};
 
 /// The whole file.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -137,22 +137,17 @@ impl Config {
 
 /// Replaces a file atomically. Only its owner can read it at any point.
 pub(crate) fn write_private(path: &Path, text: &str) -> Result<()> {
-    // Resolve symlinks, so that a linked configuration file stays a link.
-    let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    // Resolve symlinks, so that a linked configuration file stays a link. Its target may not exist yet.
+    let target =
+        fs::canonicalize(path).or_else(|_| fs::read_link(path).map(|target| path.with_file_name(target)));
+    let path = target.unwrap_or_else(|_| path.to_owned());
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let fail = |error| Failure::file("write", &path, &error);
-    DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(fail)?;
-    let part = dir.join(format!(".rempart.{}", std::process::id()));
-    let written = (|| {
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&part, &path)
-    })();
-    if written.is_err() {
-        let _ = fs::remove_file(&part);
-    }
-    written.map_err(fail)
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(dir)
+        .map_err(|error| Failure::file("write", &path, &error))?;
+    atomic_file::replace(&path, text.as_bytes())
 }
 
 /// Reads a file that must be accessible only to its owner; returns `None` if it does not exist.
@@ -175,6 +170,24 @@ pub(crate) fn read_private(path: &Path, why: &str) -> Result<Option<String>> {
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).map_err(fail)?;
     input::decode(&bytes).map(Some).ok_or_else(|| input::not_text_failure(path))
+}
+
+/// Command-line overrides of the context and scope.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ContextOverrides {
+    pub(crate) context: Option<String>,
+    pub(crate) tenant: Option<String>,
+    pub(crate) workspace: Option<String>,
+    pub(crate) network: Option<String>,
+}
+
+pub(crate) fn check_exists(config: &Config, name: &str) -> Result<()> {
+    if config.contexts.contains_key(name) {
+        return Ok(());
+    }
+    let known: Vec<&str> = config.contexts.keys().map(String::as_str).collect();
+    Err(Failure::new(Exit::NotFound, format!("context {name:?} not found"))
+        .next(format!("Known: {}", if known.is_empty() { "none".to_owned() } else { known.join(", ") })))
 }
 
 #[cfg(test)]

@@ -1,14 +1,15 @@
 //! Command failures: one paragraph for the user, and an exit code for scripts.
 //!
 //! The paragraph states the failed action, the cause (the server's message, if any) and the next step. Untrusted text is sanitised
-//! before display: see [`crate::plumbing::screen::sanitise`].
+//! before display: see [`crate::plumbing::untrusted::sanitise`].
 
 use rempart_api::client::ClientError;
 use rempart_api::{ErrorCode, Problem, ProblemType, Urn};
 
-use crate::plumbing::kinds::word;
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::full_name;
+use crate::plumbing::kinds::{full_name, word};
+use crate::plumbing::untrusted::sanitise;
+
+pub(crate) const NOTHING_CHANGED: &str = "Nothing was changed";
 
 /// Exit codes, as guaranteed in docs/using/cli.md.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,9 +129,11 @@ impl Failure {
     pub(crate) fn of_resource(verb: &str, urn: &Urn, error: &ClientError) -> Failure {
         let operation = format!("{verb} {}", full_name(urn));
         let mut failure = Failure::of_call(&operation, error);
-        let repeated = format!("cannot {operation}: {urn} ");
-        if let Some(rest) = failure.text.strip_prefix(repeated.as_str()) {
-            failure.text = format!("cannot {operation}: it {rest}");
+        // The server's sentence may begin with the resource, or have it as the heading of a field's fault.
+        for (subject, replacement) in [(format!("{urn} "), "it "), (format!("{urn}: "), "")] {
+            if let Some(rest) = failure.text.strip_prefix(&format!("cannot {operation}: {subject}")) {
+                failure.text = format!("cannot {operation}: {replacement}{rest}");
+            }
         }
         failure
     }

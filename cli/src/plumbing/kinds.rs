@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use clap::ValueEnum;
 use clap::builder::PossibleValue;
-use rempart_api::Kind;
+use rempart_api::{Kind, Urn};
 
 /// The tenant that shares images and SKUs with all others.
 pub(crate) const SHARED_TENANT: &str = "public";
@@ -83,6 +83,19 @@ pub(crate) fn nearest(text: &str) -> Option<&'static str> {
         word.len() == text.len() && mismatches.count() == 1
     };
     rempart_api::fields::nearest(text, candidates.clone()).or_else(|| candidates.find(is_a_letter_off))
+}
+
+/// Formats a URN for messages: `instance "web-1" in acme/demo`.
+pub(crate) fn full_name(urn: &Urn) -> String {
+    format!("{} {:?}{}", noun(urn.kind()), urn.name(), scope_suffix(urn))
+}
+
+pub(super) fn scope_suffix(urn: &Urn) -> String {
+    let parts = [urn.tenant(), urn.workspace(), urn.network()];
+    match parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("/") {
+        none if none.is_empty() => String::new(),
+        some => format!(" in {some}"),
+    }
 }
 
 #[cfg(test)]

@@ -5,24 +5,25 @@
 
 use std::borrow::Cow;
 
+use rempart_api::object_storage::SECRET_KEY;
 use rempart_api::{Kind, ResourceView, Status, Urn};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::commands::host::{drain, failover};
 use crate::plumbing::columns::{headings, row};
 use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::host_status::{drain, failover};
 use crate::plumbing::quantity::now_ms;
-use crate::plumbing::screen::Format;
-use crate::plumbing::screen::{Screen, sanitise};
+use crate::plumbing::screen::{Format, Screen};
 use crate::plumbing::table::render;
+use crate::plumbing::untrusted::sanitise;
 
 /// Removes the secret keys of S3 accounts, because people save this output as definitions. `s3 settings` prints them.
 fn without_secret_keys(kind: Kind, views: &[ResourceView]) -> Cow<'_, [ResourceView]> {
     let mut views = Cow::Borrowed(views);
     if kind == Kind::ObjectStorageAccount {
         for status in views.to_mut().iter_mut().filter_map(|view| view.status.as_mut()?.as_object_mut()) {
-            status.remove("secretKey");
+            status.remove(SECRET_KEY);
         }
     }
     views

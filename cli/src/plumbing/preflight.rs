@@ -9,11 +9,9 @@ use rempart_api::workflow::{Batch, BatchWrite, Mode};
 use rempart_api::{Kind, Problem, ProblemType, Urn};
 use serde_json::Value;
 
-use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::failure::{Exit, Failure, NOTHING_CHANGED, Result};
 use crate::plumbing::session::Session;
 use crate::plumbing::workflow::warn;
-
-pub(crate) const NOTHING_CHANGED: &str = "Nothing was changed";
 
 /// The server's limit on a request body, less room for the paths of [`MAX_WRITES`] writes.
 const MAX_DRY_RUN_BYTES: usize = 768 << 10;
@@ -60,9 +58,11 @@ pub(crate) async fn warn_of_write(session: &Session<'_>, urn: &Urn, body: &Value
 pub(crate) async fn warn_of_deletions(session: &Session<'_>, urns: &[Urn], shown: &[&String]) {
     let mut batch = Batch::default();
     for urn in urns.iter().filter(|urn| can_have_warnings(urn)) {
-        let mut deletion = BatchWrite::default();
-        deletion.path = format!("/providers/{}/{}", urn.kind().info().provider.id(), urn.path());
-        deletion.delete = true;
+        let deletion = BatchWrite {
+            path: format!("/providers/{}/{}", urn.kind().info().provider.id(), urn.path()),
+            delete: true,
+            ..BatchWrite::default()
+        };
         batch.writes.push(deletion);
     }
     if !batch.writes.is_empty() {

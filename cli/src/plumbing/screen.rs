@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::scope_options::ScopeOptions;
+use crate::plumbing::untrusted::sanitise;
 
 /// An output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
@@ -189,17 +190,4 @@ impl Drop for Progress<'_> {
     fn drop(&mut self) {
         self.screen.clear();
     }
-}
-
-/// Sanitises untrusted text for display: one line, without terminal control characters.
-pub(crate) fn sanitise(text: &str) -> String {
-    text.chars()
-        .map(|one| match one {
-            '\n' | '\t' | '\r' => ' ',
-            // Control characters and bidirectional formatting characters.
-            one if one.is_control() => '\u{fffd}',
-            '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => '\u{fffd}',
-            one => one,
-        })
-        .collect()
 }

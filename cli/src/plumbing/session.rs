@@ -12,23 +12,16 @@ use rempart_api::{
 };
 use serde_json::Value;
 
+use crate::plumbing::config::ContextOverrides;
 use crate::plumbing::config::{Config, Context, Secret};
 use crate::plumbing::credential::TokenSource;
 use crate::plumbing::failure::{Exit, Failure, Result, exists};
+use crate::plumbing::kinds::scope_suffix;
 use crate::plumbing::kinds::{noun, plural, word};
 use crate::plumbing::screen::Screen;
 
 /// Retry period for a busy or leaderless cluster.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
-
-/// Command-line overrides of the context and scope.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct ContextOverrides {
-    pub(crate) context: Option<String>,
-    pub(crate) tenant: Option<String>,
-    pub(crate) workspace: Option<String>,
-    pub(crate) network: Option<String>,
-}
 
 /// The effective settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -409,19 +402,6 @@ fn check_segments(urn: &Urn) -> Result<()> {
 pub(crate) fn referred(field: &Value, kind: Kind, from: &Urn) -> Option<Urn> {
     let reference: Reference = serde_json::from_value(field.clone()).ok()?;
     reference.resolve(kind, from, "").ok()
-}
-
-/// Formats a URN for messages: `instance "web-1" in acme/demo`.
-pub(crate) fn full_name(urn: &Urn) -> String {
-    format!("{} {:?}{}", noun(urn.kind()), urn.name(), scope_suffix(urn))
-}
-
-fn scope_suffix(urn: &Urn) -> String {
-    let parts = [urn.tenant(), urn.workspace(), urn.network()];
-    match parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("/") {
-        none if none.is_empty() => String::new(),
-        some => format!(" in {some}"),
-    }
 }
 
 /// Makes the path of a context's file absolute, so that it works from any directory.

@@ -1,6 +1,9 @@
 //! Rows of text under headings: no borders, two spaces between columns, nothing cut off.
 
-use crate::plumbing::screen::{Screen, Tone, sanitise};
+use console::{Alignment, measure_text_width, pad_str};
+
+use crate::plumbing::screen::{Screen, Tone};
+use crate::plumbing::untrusted::sanitise;
 
 /// One field of a row.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,28 +55,25 @@ impl<'a> Table<'a> {
     pub(crate) fn add(&mut self, rows: &[Vec<Cell>]) -> String {
         for row in rows {
             for (width, cell) in self.widths.iter_mut().zip(row) {
-                *width = (*width).max(cell.text.chars().count());
+                *width = (*width).max(measure_text_width(&cell.text));
             }
         }
         let mut text = String::new();
-        let mut line = |cells: &mut dyn Iterator<Item = (String, usize)>| {
-            let mut gap = 0;
-            for ((shown, length), width) in cells.zip(&self.widths) {
-                text.push_str(&" ".repeat(gap));
-                text.push_str(&shown);
-                gap = width + 2 - length;
-            }
-            text.push('\n');
-        };
-        let headings = std::mem::take(&mut self.headings);
-        if !headings.is_empty() {
-            line(&mut headings.iter().map(|heading| ((*heading).to_owned(), heading.chars().count())));
+        if !self.headings.is_empty() {
+            let headings = std::mem::take(&mut self.headings);
+            text += &self.line(headings.into_iter().map(str::to_owned));
         }
         for row in rows {
-            let cells = row.iter();
-            line(&mut cells.map(|cell| (self.screen.tint(cell.tone, &cell.text), cell.text.chars().count())));
+            text += &self.line(row.iter().map(|cell| self.screen.tint(cell.tone, &cell.text)));
         }
         text
+    }
+
+    fn line(&self, cells: impl Iterator<Item = String>) -> String {
+        let pad =
+            |(cell, width): (String, &usize)| pad_str(&cell, *width, Alignment::Left, None).into_owned();
+        let padded: Vec<String> = cells.zip(&self.widths).map(pad).collect();
+        format!("{}\n", padded.join("  ").trim_end())
     }
 }
 
@@ -88,5 +88,7 @@ mod tests {
         let text = render(&Screen::new(), &["NAME", "POWER", "X"], &rows);
         assert_eq!(text, "NAME   POWER  X\nweb-1  -      é\nb      on     x\n");
         assert_eq!(render(&Screen::new(), &["NAME"], &[]), "NAME\n");
+        let wide = render(&Screen::new(), &["NAME", "X"], &[vec!["東京都".into(), "x".into()]]);
+        assert_eq!(wide, "NAME    X\n東京都  x\n");
     }
 }

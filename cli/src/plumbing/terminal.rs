@@ -3,9 +3,9 @@
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 
 use parking_lot::Mutex;
-use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};
+use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
-use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::screen::Screen;
 
 /// The saved mode, while another is active. Global so that the panic hook can restore it.
@@ -15,8 +15,20 @@ static SAVED_MODE: Mutex<Option<Termios>> = Mutex::new(None);
 pub(crate) struct TerminalModeGuard(());
 
 impl TerminalModeGuard {
+    /// Disables echo.
+    pub(crate) fn no_echo() -> std::io::Result<TerminalModeGuard> {
+        TerminalModeGuard::enter(|mode| {
+            mode.local_modes.remove(LocalModes::ECHO);
+            mode.local_modes.insert(LocalModes::ECHONL);
+        })
+    }
+
     /// Enters raw mode, which passes on every byte as typed, including Ctrl-C.
     pub(crate) fn raw() -> std::io::Result<TerminalModeGuard> {
+        TerminalModeGuard::enter(Termios::make_raw)
+    }
+
+    fn enter(change: impl FnOnce(&mut Termios)) -> std::io::Result<TerminalModeGuard> {
         static HOOK: std::sync::Once = std::sync::Once::new();
         HOOK.call_once(|| {
             let other = std::panic::take_hook();
@@ -27,7 +39,7 @@ impl TerminalModeGuard {
         });
         let mut mode = tcgetattr(std::io::stdin())?;
         *SAVED_MODE.lock() = Some(mode.clone());
-        mode.make_raw();
+        change(&mut mode);
         tcsetattr(std::io::stdin(), OptionalActions::Drain, &mode)?;
         Ok(TerminalModeGuard(()))
     }
@@ -52,14 +64,10 @@ pub(crate) async fn prompt_secret(screen: &Screen, question: &str) -> Result<Opt
     if !std::io::stdin().is_terminal() {
         return Ok(None);
     }
-    screen.clear();
-    let question = question.to_owned();
-    let read = tokio::task::spawn_blocking(|| rpassword::prompt_password(question)).await;
-    let read = read.map_err(std::io::Error::other).flatten();
-    read.map(Some).map_err(|error| match error.kind() {
-        std::io::ErrorKind::Interrupted => Failure::new(Exit::Interrupted, "Interrupted."),
-        _ => Failure::failed(format!("cannot read from the terminal: {error}")),
-    })
+    // Hold the guard here, not in the reading thread: Ctrl-C drops this future but does not end that thread.
+    let _unseen = TerminalModeGuard::no_echo()
+        .map_err(|error| Failure::failed(format!("cannot disable terminal echo: {error}")))?;
+    read_line(screen, question).await.map(Some)
 }
 
 /// Confirms an irreversible action: succeeds if `yes` is set, or the user answers `question` with yes.
@@ -91,4 +99,12 @@ async fn read_line(screen: &Screen, question: &str) -> Result<String> {
         Ok(Err(error)) => Err(Failure::failed(format!("cannot read the answer: {error}"))),
         Err(error) => Err(Failure::failed(format!("cannot read the answer: {error}"))),
     }
+}
+
+/// The confirmation option of irreversible commands.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct Consent {
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub(crate) yes: bool,
 }

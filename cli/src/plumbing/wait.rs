@@ -7,10 +7,10 @@ pub(crate) use rempart_api::client::Goal;
 use rempart_api::client::WaitError;
 use rempart_api::{ResourceView, Urn};
 
-use crate::args::WaitOptions;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
 
 const CONTINUES: &str = "The operation continues in the background";
 
@@ -47,7 +47,6 @@ pub(crate) async fn until(
             Failure::new(Exit::Unreachable, message)
                 .next(format!("{CONTINUES}; check progress with rempart explain {kind} {}", urn.name()))
         }
-        other => Failure::failed(other.to_string()),
     })
 }
 
@@ -107,4 +106,15 @@ pub(crate) async fn poll<T>(
 pub(crate) fn unreadable_status(view: &ResourceView, error: &serde_json::Error) -> Failure {
     let message = format!("cannot read the status of {:?}: {error}", view.metadata.name);
     Failure::failed(sanitise(&message)).next("Use a version of this program that matches the server")
+}
+
+/// The options of commands that wait for completion.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct WaitOptions {
+    /// Do not wait for completion
+    #[arg(long)]
+    pub(crate) no_wait: bool,
+    /// Maximum time to wait (default: no limit)
+    #[arg(long, value_name = "SECONDS", value_parser = super::argument::seconds)]
+    pub(crate) timeout: Option<u64>,
 }

@@ -2,7 +2,7 @@
 
 use rempart_api::Urn;
 
-use crate::plumbing::session::full_name;
+use crate::plumbing::kinds::full_name;
 
 /// The commands whose users write documents, in which a JSON Pointer finds the field.
 const DOCUMENT_COMMANDS: [&str; 3] = ["apply", "edit", "import"];
@@ -175,6 +175,11 @@ pub(crate) fn with_full_names(message: &str) -> String {
         urn.parse().map_or_else(|_| word.to_owned(), |parsed: Urn| word.replacen(urn, &full_name(&parsed), 1))
     };
     message.split(' ').map(rename).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the name of a migration's mode.
+pub(crate) fn migration_mode(is_live: bool) -> &'static str {
+    if is_live { "live" } else { "cold" }
 }
 
 #[cfg(test)]

@@ -8,12 +8,13 @@ use rempart_api::billing::CostChange;
 use rempart_api::workflow::{Change, ChangeAction, Mode, Plan, Workflow};
 use rempart_api::{ErrorCode, Kind, Urn};
 
-use crate::args::{Consent, WaitOptions};
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::kinds::word;
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::{full_name, word};
+use crate::plumbing::session::Session;
 use crate::plumbing::table::{self, Cell};
+use crate::plumbing::terminal::Consent;
+use crate::plumbing::untrusted::sanitise;
+use crate::plumbing::wait::WaitOptions;
 use crate::plumbing::wording::with_full_names;
 use crate::plumbing::{addresses, argument, output};
 

@@ -111,7 +111,7 @@ pub use apply::ApplyResult;
 pub use billing::rating::Rater;
 pub use billing::sku_prices::check_sku_price;
 pub use billing::spending::Spending;
-pub use billing::summary::{Grouping, Summary};
+pub use billing::summary::Summary;
 pub use billing::tariff::Tariff;
 pub use cluster::restore::{ResumeBlockers, is_epoch_of_a_move};
 pub use composite::reconcile;

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use rempart_api::audit::activity;
 use rempart_api::fields::{Secrecy, WITHHELD_FIELDS};
+use rempart_api::object_storage::SECRET_KEY;
 use rempart_api::safeguards::KEPT_EXTENSIONS;
 use rempart_api::{Kind, Metadata, MetadataVariant, Phase, Provider, ResourceView, Status, StringMap, Urn};
 use serde::{Serialize, Serializer};
@@ -74,7 +75,7 @@ pub struct ViewContext {
 impl ViewContext {
     /// Adds the secret key of an S3 account. It is not in the state, and only some callers may see it.
     pub fn reveal_secret_key(&mut self, secret: Option<String>) {
-        self.fields.set_some("secretKey", secret);
+        self.fields.set_some(SECRET_KEY, secret);
     }
 }
 

@@ -1,6 +1,6 @@
 //! The built-in issuer: Ed25519-signed tokens (RFC 8037, RFC 7519) for users and services that call the API, and single-use tokens
 //! for joining servers. Each kind has its own audience, so that one cannot be used as another. Servers that have joined authenticate
-//! with certificates (`rempart_identity`).
+//! with certificates (`rempart_mutual_tls`).
 //!
 //! Reuse of a single-use token is not detected here: only the log records redemptions.
 

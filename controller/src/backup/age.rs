@@ -21,7 +21,7 @@ use aws_lc_rs::{hkdf, hmac};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 
-use rempart_vault::key as keys;
+use rempart_backup_repository::key as keys;
 
 pub use keys::{Identity, InvalidKey, Recipient, identities};
 

@@ -15,7 +15,9 @@ pub mod age;
 mod content;
 pub mod offline;
 mod online;
+pub mod recovery;
 pub mod restore;
+pub(crate) mod target;
 
 pub use content::{BackupHeader, BackupTrailer};
 pub use online::{BackupError, BackupJob, BackupStream, Backups};

@@ -14,8 +14,8 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rempart_identity::file::read_secret;
 use rempart_model::{RestoreState, State};
+use rempart_mutual_tls::file::read_secret;
 use tokio::runtime::Handle;
 
 use super::age::{AgeDecryptor, InvalidKey, identities};

@@ -12,6 +12,7 @@
 //! Deliberately absent: blob data in the log or in Postgres; format probing; access by digest alone.
 
 mod copy;
+pub mod distributions;
 mod gguf;
 mod incoming;
 mod luks;

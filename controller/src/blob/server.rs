@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::Stream;
 use rempart_api::storage::{BlobFormat, BlobSpec};
-use rempart_identity::{Identity, identity, require_controller, require_host};
+use rempart_mutual_tls::{Identity, identity, require_controller, require_host};
 use rempart_proto::blob::v1 as wire;
 use rempart_proto::blob::v1::blobs_server::Blobs as BlobsRpc;
 use tokio::sync::mpsc;

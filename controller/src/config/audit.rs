@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::audit_trail::{LogServer, LogServerUrl};
+use crate::leader::audit_stream::{LogServer, LogServerUrl};
 
 /// Settings for the log server. Only the leader uses them, so all controllers need the same.
 #[derive(Debug, Clone, clap::Args)]

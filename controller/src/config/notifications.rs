@@ -2,7 +2,7 @@
 
 use rempart_daemon::settings::value;
 
-use crate::notifications::{Sender, SmtpServer};
+use crate::leader::notifications::{Sender, SmtpServer};
 
 /// Settings for notifications. Only the leader uses them, so all controllers need the same.
 #[derive(Debug, Clone, clap::Args)]

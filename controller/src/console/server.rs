@@ -49,7 +49,7 @@ impl Console for Server {
     type ServeStream = FrameStream;
 
     async fn serve(&self, request: Request<Streaming<Frame>>) -> Result<Response<FrameStream>, Status> {
-        let host = rempart_identity::require_host(&request)?;
+        let host = rempart_mutual_tls::require_host(&request)?;
         let mut from_agent = request.into_inner();
         let Some(Says::Serve(Serve { id, refused })) = first_frame(&mut from_agent).await? else {
             return Err(Status::invalid_argument("the first frame must identify the console"));
@@ -65,7 +65,7 @@ impl Relay for Server {
     type AttachStream = FrameStream;
 
     async fn attach(&self, request: Request<Streaming<Frame>>) -> Result<Response<FrameStream>, Status> {
-        rempart_identity::require_controller(&request)?;
+        rempart_mutual_tls::require_controller(&request)?;
         let mut from_viewer = request.into_inner();
         let Some(Says::Attach(Attach { what: Some(target) })) = first_frame(&mut from_viewer).await? else {
             return Err(Status::invalid_argument("the first frame must specify the target to attach to"));

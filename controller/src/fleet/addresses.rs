@@ -121,11 +121,10 @@ fn link_report(survey: &proto::ProviderLinkSurvey) -> (String, ProviderLinkRepor
 }
 
 fn check_result(result: &proto::CheckResult) -> CheckResult {
-    let failures = result.failures.iter().take(MAX_PROBLEMS).map(|reported| {
-        let mut failure = CheckFailure::default();
-        (failure.test, failure.message) = (shortened(&reported.test), shortened(&reported.message));
-        failure.peers = reported.peers.iter().take(MAX_PROBLEMS).map(|peer| shortened(peer)).collect();
-        failure
+    let failures = result.failures.iter().take(MAX_PROBLEMS).map(|reported| CheckFailure {
+        test: shortened(&reported.test),
+        message: shortened(&reported.message),
+        peers: reported.peers.iter().take(MAX_PROBLEMS).map(|peer| shortened(peer)).collect(),
     });
     CheckResult { round: Timestamp::from_unix_ms(result.round), failures: failures.collect() }
 }

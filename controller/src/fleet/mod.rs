@@ -260,7 +260,7 @@ impl FleetRpc for Fleet {
         &self,
         request: Request<LeadershipRequest>,
     ) -> Result<Response<LeadershipReply>, Status> {
-        rempart_identity::require_host(&request)?;
+        rempart_mutual_tls::require_host(&request)?;
         Ok(Response::new(LeadershipReply { term: self.term_as_leader() }))
     }
 
@@ -268,8 +268,8 @@ impl FleetRpc for Fleet {
         &self,
         request: Request<Streaming<AgentMessage>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
-        let certificate = rempart_identity::peer::certificate(&request);
-        let host = rempart_identity::require_host(&request).map_err(|status| {
+        let certificate = rempart_mutual_tls::peer::certificate(&request);
+        let host = rempart_mutual_tls::require_host(&request).map_err(|status| {
             // The listener's refusal is only text, so repeat its check to get the marker.
             let state = self.inner.replica.state();
             let valid = certificate.as_deref().filter(|certificate| !certificate.is_expired());

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use rempart_api::fleet::{HostReport, Virtualization};
 use rempart_api::{Kind, Urn};
-use rempart_identity::Certificate;
 use rempart_model::{
     ClusterVersion, Command, CompareCommand, Detail, HostSeen, MigrationCommand, ReportCommand, State,
 };
+use rempart_mutual_tls::Certificate;
 use rempart_proto::agent::v1::agent_message::Message as MessageFromAgent;
 use rempart_proto::agent::v1::controller_message::Message as MessageToAgent;
 use rempart_proto::agent::v1::{

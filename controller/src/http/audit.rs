@@ -206,6 +206,7 @@ impl ApiError {
             ApiError::NoRoute(_)
             | ApiError::MethodNotAllowed(_)
             | ApiError::NotAcceptable
+            | ApiError::RangeBeyondEnd(..)
             | ApiError::TooSlow
             | ApiError::TooOften(_)
             | ApiError::Blob(_)

@@ -14,7 +14,7 @@ use super::middleware::{HttpRequest, HttpResult, RequestContext, path_parameters
 use super::operate::parameters;
 use super::problem::ApiError;
 use super::{query, state_for};
-use crate::audit_trail::ActivityCursor;
+use crate::audit::ActivityCursor;
 use crate::service::ServiceError;
 
 /// Path of the audit trail.

@@ -5,8 +5,9 @@ use std::collections::HashMap;
 use axum::body::Body;
 use axum::http::header;
 use axum::response::IntoResponse as _;
+use rempart_api::billing::Grouping;
 use rempart_api::billing::{CloseMonth, ExportFormat};
-use rempart_model::{Grouping, canonical_tenant, message};
+use rempart_model::{canonical_tenant, message};
 use serde::Deserialize;
 
 use super::cluster::change;

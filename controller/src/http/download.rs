@@ -5,8 +5,8 @@
 //! - `GET .../images/NAME/content`: an image's file, as uploaded.
 //! - `GET .../block-storages/NAME/content`: a volume's initial file, until a host has the volume.
 //!
-//! Range requests let interrupted downloads resume. The entity tag is stable while the file is. Parts up to 64 MiB come with their
-//! digest (RFC 9530).
+//! Range requests let interrupted downloads resume. The entity tag is stable while the file is, and `If-Range` and `If-Match` keep a
+//! client from joining parts of two files. Parts up to 64 MiB come with their digest (RFC 9530).
 //!
 //! Deliberately absent: multiple ranges and suffix ranges. The whole file is sent for those, as HTTP allows.
 
@@ -17,6 +17,7 @@ use axum::http::{HeaderMap, StatusCode, header, response};
 use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use http_range_header::{EndPosition, StartPosition, parse_range_header};
 use rempart_api::{ErrorCode, Kind, ProblemType, Urn};
 use rempart_model::canonical_tenant;
 
@@ -64,10 +65,21 @@ pub(super) async fn read_tpm(context: RequestContext, mut request: HttpRequest) 
 pub(super) async fn read(context: RequestContext, mut request: HttpRequest) -> HttpResult {
     let snapshot = snapshot(&mut request).await?;
     let caller = caller(&context, request.headers()).await?;
-    let range = range(request.headers());
-    let (offset, length) = range.unwrap_or_default();
-    let part = DiskPart { volume: volume(request.uri().query().unwrap_or_default())?, offset, length };
-    let file = context.settings.consoles.disk(caller, &snapshot, part).await?;
+    let volume = volume(request.uri().query().unwrap_or_default())?;
+    let open = |range: Option<(u64, u64)>| {
+        let (offset, length) = range.unwrap_or_default();
+        let part = DiskPart { volume: volume.clone(), offset, length };
+        context.settings.consoles.disk(caller.clone(), &snapshot, part)
+    };
+    // Only the host knows the entity tag.
+    let requested = range(request.headers());
+    let mut file = open(requested).await?;
+    let range = range_of_version(request.headers(), &hex::encode(&file.head.tag))?;
+    if range != requested {
+        // Free the host's download slot first.
+        drop(file);
+        file = open(range).await?;
+    }
     let part = resolve_range(range, file.head.size_bytes)?;
     let tag: String = hex::encode(&file.head.tag);
     let answer = head(range.map(|_| &part), file.head.size_bytes, &tag, &file.head.sha256);
@@ -112,7 +124,7 @@ pub(super) async fn read_file(context: RequestContext, mut request: HttpRequest)
             ExportError::Unavailable => ConsoleError::Unavailable(message).into(),
         }
     })?;
-    let range = range(request.headers());
+    let range = range_of_version(request.headers(), &file.blob.sha256)?;
     let part = resolve_range(range, file.blob.size_bytes)?;
     let mut sha256 = Vec::new();
     if part.end - part.start <= MAX_DIGESTED_BYTES {
@@ -135,11 +147,7 @@ fn resolve_range(range: Option<(u64, u64)>, size: u64) -> Result<Range<u64>, Api
     let (offset, length) = range.unwrap_or_default();
     if offset >= size {
         let message = format!("the range starts beyond the end of the file ({size} bytes)");
-        return Err(ApiError::Custom(
-            StatusCode::RANGE_NOT_SATISFIABLE,
-            ProblemType::InvalidRequest,
-            message.into(),
-        ));
+        return Err(ApiError::RangeBeyondEnd(size, message.into()));
     }
     Ok(offset..if length == 0 { size } else { offset.saturating_add(length).min(size) })
 }
@@ -163,14 +171,32 @@ fn head(part: Option<&Range<u64>>, size: u64, tag: &str, sha256: &[u8]) -> respo
     answer
 }
 
+/// Returns the [`range`] to send of the file with this entity tag, which is none if the client holds a part of another file.
+fn range_of_version(headers: &HeaderMap, tag: &str) -> Result<Option<(u64, u64)>, ApiError> {
+    let quoted = format!("\"{tag}\"");
+    if let Some(accepted) = headers.get(header::IF_MATCH) {
+        let mut accepted = accepted.to_str().unwrap_or_default().split(',').map(str::trim);
+        if !accepted.any(|one| one == "*" || one == quoted) {
+            let message =
+                "the file does not have the entity tag in If-Match; download it again from the start";
+            let class = ProblemType::PreconditionFailed;
+            return Err(ApiError::Custom(StatusCode::PRECONDITION_FAILED, class, message.into()));
+        }
+    }
+    if headers.get(header::IF_RANGE).is_some_and(|known| *known != quoted) {
+        return Ok(None);
+    }
+    Ok(range(headers))
+}
+
 /// Parses the range header into offset and length; length 0 means up to the end.
 fn range(headers: &HeaderMap) -> Option<(u64, u64)> {
-    let (first, last) =
-        headers.get(header::RANGE)?.to_str().ok()?.trim().strip_prefix("bytes=")?.split_once('-')?;
-    let first: u64 = first.parse().ok()?;
-    match last {
-        "" => Some((first, 0)),
-        last => Some((first, last.parse::<u64>().ok()?.checked_sub(first)?.checked_add(1)?)),
+    let parsed = parse_range_header(headers.get(header::RANGE)?.to_str().ok()?).ok()?;
+    let [range] = parsed.ranges[..] else { return None };
+    let StartPosition::Index(first) = range.start else { return None };
+    match range.end {
+        EndPosition::LastByte => Some((first, 0)),
+        EndPosition::Index(last) => Some((first, last.checked_sub(first)?.checked_add(1)?)),
     }
 }
 
@@ -200,6 +226,22 @@ fn volume(query: &str) -> Result<String, ApiError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn download_resumes_only_the_same_file() {
+        let resumed = |name, tag: &str| {
+            let headers = [(header::RANGE, "bytes=5-"), (name, tag)];
+            let headers = headers.map(|(name, value)| (name, value.parse().unwrap()));
+            range_of_version(&HeaderMap::from_iter(headers), "new").ok()
+        };
+        assert_eq!(resumed(header::IF_RANGE, r#""new""#), Some(Some((5, 0))));
+        assert_eq!(resumed(header::IF_RANGE, r#""old""#), Some(None));
+        assert_eq!(resumed(header::IF_MATCH, r#""old", "new""#), Some(Some((5, 0))));
+        assert_eq!(resumed(header::IF_MATCH, r#""old""#), None);
+        let beyond = resolve_range(Some((9, 0)), 9).unwrap_err();
+        let response = beyond.into_response("/", crate::http::problem::StatusTable::Spec);
+        assert_eq!(response.headers()[header::CONTENT_RANGE], "bytes */9");
+    }
 
     #[test]
     fn single_byte_range_is_parsed() {

@@ -74,8 +74,7 @@ pub(super) async fn answer_writes(context: RequestContext, request: HttpRequest)
         // Yield to other requests.
         tokio::task::consume_budget().await;
     }
-    let mut report = DryRunReport::default();
-    (report.answers, report.monthly_cost) = (answers, run.monthly_cost());
+    let mut report = DryRunReport { answers, monthly_cost: run.monthly_cost(), ..DryRunReport::default() };
     let warnings = run.warnings(&caller);
     report.warning_ids = warnings.iter().map(rempart_model::Message::id).collect();
     report.warnings = warnings.into_iter().map(String::from).collect();

@@ -10,8 +10,8 @@ use super::caller;
 use super::middleware::{HttpRequest, HttpResult, RequestContext, path_parameters};
 use super::operate::parameters;
 use super::problem::ApiError;
-use crate::instance_metrics::to_prometheus;
 use crate::service::{Caller, ServiceError};
+use crate::telemetry::instance_metrics::to_prometheus;
 
 pub(super) async fn current(context: RequestContext, request: HttpRequest) -> HttpResult {
     let (_, _, items) = latest_samples(&context, request).await?;

@@ -4,11 +4,11 @@
 
 use std::sync::Arc;
 
-use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, State as Shared};
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::extract::State as Shared;
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 
+use super::middleware::HttpRequest;
 use super::{HttpSettings, web_console};
 
 /// Redirects to [`INDEX`]; the manual's relative links need the trailing slash.
@@ -27,25 +27,11 @@ pub(super) async fn redirect_to_index() -> Redirect {
     Redirect::permanent(INDEX)
 }
 
-pub(super) async fn serve(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    segments: Result<Path<Vec<String>>, PathRejection>,
-    headers: HeaderMap,
-) -> Response {
-    let manual = settings.web_dir.join("manual");
-    let file = match segments.as_ref().map(|Path(segments)| segments.as_slice()) {
-        Ok([]) => web_console::read(&manual, "index.html", &headers).await,
-        Ok([name]) => web_console::read(&manual, name, &headers).await,
-        Ok([section, name]) if web_console::is_file_name(section) => {
-            web_console::read(&manual.join(section), name, &headers).await
-        }
-        _ => None,
-    };
-    if let Some(file) = file {
-        return (web_console::security_headers(), [(header::CACHE_CONTROL, "no-cache")], file)
-            .into_response();
+pub(super) async fn serve(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest) -> Response {
+    if let Some(file) = web_console::static_file(&settings.web_dir, "manual", &request).await {
+        return ([(header::CACHE_CONTROL, "no-cache")], file).into_response();
     }
-    if tokio::fs::try_exists(&manual).await.unwrap_or(false) {
+    if tokio::fs::try_exists(settings.web_dir.join("manual")).await.unwrap_or(false) {
         let text = "The manual of this release has no such page.";
         web_console::notice(StatusCode::NOT_FOUND, "Page not found", text, (INDEX, "Contents"))
     } else {

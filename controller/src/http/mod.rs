@@ -55,12 +55,12 @@ use rempart_api::action::InstanceAction;
 use rempart_model::{HostAction, message};
 use uuid::Uuid;
 
-use crate::audit_trail::{AuditTrail, AuditTree, RefusalRecorder};
+use crate::audit::{AuditTrail, AuditTree, RefusalRecorder};
 use crate::auth::{Authenticator, Principal};
 use crate::backup::Backups;
+use crate::backup::recovery::KitIssuer;
 use crate::blob::Blobs;
 use crate::console::Consoles;
-use crate::recovery::KitIssuer;
 use crate::service::{Call, Caller, Json, Reply, Request, Service, ServiceError, traceparent};
 pub use audit::{AssistantJournal, RefusalJournal};
 use credential::Credential;
@@ -106,7 +106,7 @@ pub struct HttpSettings {
     /// Consoles of instances.
     pub consoles: Consoles,
     /// Metrics of instances.
-    pub metrics: crate::instance_metrics::MetricsStore,
+    pub metrics: crate::telemetry::instance_metrics::MetricsStore,
     /// The limits of callers and tenants.
     pub shares: Shares,
     /// Journal of refused calls.
@@ -120,7 +120,7 @@ pub struct HttpSettings {
     /// Directory with the web console's files.
     pub web_dir: PathBuf,
     /// The catalogue of distributions.
-    pub distributions: crate::distributions::Catalogue,
+    pub distributions: crate::blob::distributions::Catalogue,
     /// Lifetime of a browser session.
     pub session_lifetime: Duration,
     /// Number of accounts that one tenant can create by invitation.

@@ -49,6 +49,8 @@ pub(super) enum ApiError {
     TooOften(Duration),
     Invalid(Vec<ProblemSource>, Message),
     Blob(BlobError),
+    /// A range starts beyond the end of a file of this size.
+    RangeBeyondEnd(u64, Message),
     /// A response decided elsewhere, with its message for the caller.
     Custom(StatusCode, ProblemType, Message),
     /// Another failure, with a code.
@@ -86,6 +88,10 @@ impl ApiError {
     }
 
     pub(super) fn into_response(self, path: &str, table: StatusTable) -> Response {
+        let content_range = match self {
+            ApiError::RangeBeyondEnd(size, _) => HeaderValue::try_from(format!("bytes */{size}")).ok(),
+            _ => None,
+        };
         let ProblemResponse { problem, allow, challenge, wait_seconds } = self.problem_response(path, table);
         let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let reason = FailureReason(truncate(&problem.detail, 256));
@@ -95,6 +101,9 @@ impl ApiError {
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
         if let Some(allowed) = allow {
             headers.insert(header::ALLOW, HeaderValue::from_static(allowed));
+        }
+        if let Some(range) = content_range {
+            headers.insert(header::CONTENT_RANGE, range);
         }
         match status {
             StatusCode::UNAUTHORIZED => {
@@ -195,6 +204,7 @@ impl ApiError {
                 sources.extend(parameter.map(source));
                 (status, class, why)
             }
+            ApiError::RangeBeyondEnd(_, why) => (S::RANGE_NOT_SATISFIABLE, P::InvalidRequest, why),
             ApiError::Custom(status, class, why) => (status, class, why),
             ApiError::Service(ServiceError::Revoked) => {
                 challenge = INVALID_TOKEN;

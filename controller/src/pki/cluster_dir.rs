@@ -24,9 +24,9 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use rempart_identity::certificate::{from_pem, sha256_hex, to_pem};
-use rempart_identity::file::{read_secret, write_public, write_secret};
-use rempart_identity::{Ca, Certificate, Credentials, Identity, IdentityError, Key};
+use rempart_mutual_tls::certificate::{from_pem, sha256_hex, to_pem};
+use rempart_mutual_tls::file::{read_secret, write_public, write_secret};
+use rempart_mutual_tls::{Ca, Certificate, Credentials, Identity, IdentityError, Key};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 

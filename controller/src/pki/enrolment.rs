@@ -17,12 +17,12 @@ use std::io;
 use std::sync::Arc;
 
 use rempart_api::{Kind, Timestamp, Urn};
-use rempart_identity::ca::RequestedKey;
-use rempart_identity::{Certificate, Identity, peer};
 use rempart_model::{
     Command, EnrolCommand, Envelope, Outcome, RedeemCommand, ReplicaCommand, ReplicaIntent, SHARED_TENANT,
     Spec, State, TokenUse,
 };
+use rempart_mutual_tls::ca::RequestedKey;
+use rempart_mutual_tls::{Certificate, Identity, peer};
 use rempart_proto::enrol::v1::enrol_response::Outcome as EnrolOutcome;
 use rempart_proto::enrol::v1::enrolment_server::{Enrolment as EnrolmentRpc, EnrolmentServer};
 use rempart_proto::enrol::v1::renew_response::Outcome as RenewOutcome;

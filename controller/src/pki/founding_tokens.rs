@@ -6,7 +6,7 @@ use std::io;
 use std::path::PathBuf;
 
 use parking_lot::Mutex;
-use rempart_identity::file::{read_secret, write_secret};
+use rempart_mutual_tls::file::{read_secret, write_secret};
 use uuid::Uuid;
 
 pub(super) struct FoundingTokens {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use rempart_identity::certificate::to_pem;
-use rempart_identity::join::{Applicant, JoinError};
-use rempart_identity::{Identity, JoinToken, Key};
+use rempart_mutual_tls::certificate::to_pem;
+use rempart_mutual_tls::join::{Applicant, JoinError};
+use rempart_mutual_tls::{Identity, JoinToken, Key};
 use rempart_proto::enrol::v1::EnrolRequest;
 
 use super::cluster_dir::{ClusterDir, PkiError, SharedKeys};
@@ -30,7 +30,7 @@ pub enum JoinFailed {
 pub struct Membership {
     /// This controller's id.
     pub replica_id: u64,
-    /// Public URL of the REST API; empty if a controller of an earlier release responded.
+    /// Public URL of the REST API.
     pub public_url: String,
 }
 
@@ -52,7 +52,7 @@ pub async fn join(
     let exchange_key = exchange.public().to_vec();
     let address = address.unwrap_or_default().to_owned();
     let applicant = Applicant { exchange_key, address, host: String::new() };
-    let (request, joined) = rempart_identity::join::join(token, &key, applicant, timeout).await?;
+    let (request, joined) = rempart_mutual_tls::join::join(token, &key, applicant, timeout).await?;
     let Identity::Controller(replica_id) = joined.certificate.identity else {
         let why = "the token is for a host; pass it to rempart-agent, or create one with --controller";
         return Err(JoinFailed::InvalidResponse(why));
@@ -74,7 +74,7 @@ pub async fn join(
 fn decrypt_keys(
     exchange: ExchangeKey,
     request: &EnrolRequest,
-    joined: &rempart_identity::join::Joined,
+    joined: &rempart_mutual_tls::join::Joined,
 ) -> Option<SharedKeys> {
     let content = transfer::open(exchange, request, &joined.ca, joined.keys.as_ref()?)?;
     serde_json::from_slice(&content).ok()

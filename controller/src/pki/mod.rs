@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Invariants: the only plaintext private keys on disk are `root.key` and `controller.key`; a token admits only its subject; State
-//! determines a host's identity, and a revoked host has none. Services check their caller with `rempart_identity` (`require_host`
+//! determines a host's identity, and a revoked host has none. Services check their caller with `rempart_mutual_tls` (`require_host`
 //! and similar).
 
 pub mod cluster_dir;
@@ -35,8 +35,8 @@ pub(crate) use seal::certificates::certificates_in;
 
 use std::time::Duration;
 
-use rempart_identity::{AcceptedStream, Certificate, Identity};
 use rempart_model::{ReplicaIntent, State};
+use rempart_mutual_tls::{AcceptedStream, Certificate, Identity};
 use rempart_proto::refusal::HostRefusal;
 use tonic::{Code, Status};
 

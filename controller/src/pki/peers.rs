@@ -17,8 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::RwLock;
-use rempart_identity::pool::PoolSettings;
-use rempart_identity::{Credentials, ExpectedPeer, Lane, MuxChannel, Pool};
+use rempart_mutual_tls::pool::PoolSettings;
+use rempart_mutual_tls::{Credentials, ExpectedPeer, Lane, MuxChannel, Pool};
 use tonic::transport::Channel;
 
 /// The transport for generated gRPC clients.

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use rempart_identity::certificate::from_pem;
-use rempart_identity::file::read_secret;
-use rempart_identity::{Ca, Identity, Key};
+use rempart_mutual_tls::certificate::from_pem;
+use rempart_mutual_tls::file::read_secret;
+use rempart_mutual_tls::{Ca, Identity, Key};
 use serde::{Deserialize, Serialize};
 
 use super::cluster_dir::{CA_KEY, ClusterDir, ClusterIdentity, ISSUER_KEY, PkiError, SharedKeys};

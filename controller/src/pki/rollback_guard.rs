@@ -13,7 +13,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use rempart_identity::file::write_public;
+use rempart_mutual_tls::file::write_public;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 

@@ -17,9 +17,9 @@ use aws_lc_rs::{hkdf, hmac};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rempart_api::Urn;
+use rempart_backup_repository::key::Identity;
+use rempart_backup_repository::seal::HostKeys;
 use rempart_model::{CustomerKey, Object, SEALED_PREFIX, Spec};
-use rempart_vault::key::Identity;
-use rempart_vault::seal::HostKeys;
 use uuid::Uuid;
 
 /// Bytes of the root key.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use rempart_identity::{Identity, JoinToken};
+use rempart_mutual_tls::{Identity, JoinToken};
 
 use super::cluster_dir::{ClusterDir, PkiError};
 use crate::auth::TokenAudience;

@@ -26,19 +26,6 @@ pub struct Leadership {
     pub partners: Option<PartnerVoters>,
 }
 
-impl super::Node {
-    /// Runs `work` whenever this replica leads, and drops it when the leadership ends. Returns if the work or the node ends.
-    pub async fn while_leading<F: Future>(&self, work: impl Fn() -> F) {
-        let mut leadership = self.leadership();
-        while leadership.wait_for(|now| now.is_me).await.is_ok() {
-            tokio::select! {
-                _ = leadership.wait_for(|now| !now.is_me) => {}
-                _ = work() => return,
-            }
-        }
-    }
-}
-
 /// A leader's fellow voters, if there are at most two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct PartnerVoters {

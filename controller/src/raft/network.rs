@@ -33,7 +33,7 @@ use openraft::{
     },
 };
 use parking_lot::Mutex;
-use rempart_identity::{
+use rempart_mutual_tls::{
     Credentials, ExpectedPeer, Lane, Pool,
     pool::{PoolSettings, was_refused},
 };
@@ -65,7 +65,7 @@ const WINDOW_BYTES: u32 = 8 << 20;
 #[cfg(test)]
 use super::simulated::{Channel, MuxChannel};
 #[cfg(not(test))]
-use {rempart_identity::MuxChannel, tonic::transport::Channel};
+use {rempart_mutual_tls::MuxChannel, tonic::transport::Channel};
 
 type RpcError = RPCError<TypeConfig>;
 

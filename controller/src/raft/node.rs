@@ -15,8 +15,8 @@ use openraft::{
     errors::{ClientWriteError, ForwardToLeader},
 };
 use parking_lot::Mutex;
-use rempart_identity::Credentials;
 use rempart_model::Outcome;
+use rempart_mutual_tls::Credentials;
 use tokio::{
     sync::{Semaphore, mpsc, oneshot, watch},
     time::{Instant, timeout_at},

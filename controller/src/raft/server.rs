@@ -16,7 +16,7 @@ use super::{
 /// Returns the peer-facing gRPC service of `node`, for a tonic router.
 ///
 /// The service trusts every caller. Wrap it in an interceptor that admits only controllers:
-/// `InterceptedService::new(raft::services(node), check)` with `rempart_identity::require_controller`.
+/// `InterceptedService::new(raft::services(node), check)` with `rempart_mutual_tls::require_controller`.
 #[must_use]
 pub fn services(node: Node) -> raft_server::RaftServer<RaftService> {
     raft_server::RaftServer::new(RaftService { node })

@@ -14,7 +14,7 @@ use std::{
 
 use openraft::{OptionalSend, impls::TokioRuntime};
 use rempart_api::Timestamp;
-use rempart_identity::Lane;
+use rempart_mutual_tls::Lane;
 use tonic::{
     Status,
     body::Body,
@@ -194,7 +194,7 @@ pub(crate) enum Transport<C> {
 }
 
 pub(crate) type Channel = Transport<tonic::transport::Channel>;
-pub(crate) type MuxChannel = Transport<rempart_identity::MuxChannel>;
+pub(crate) type MuxChannel = Transport<rempart_mutual_tls::MuxChannel>;
 
 impl<C> Transport<C> {
     /// Returns a simulated link to `target` if a simulation is running, and `real` otherwise.

@@ -10,8 +10,8 @@ use anyhow::{Context as _, anyhow};
 
 use rempart_daemon::metrics::PrometheusHandle;
 use rempart_daemon::signals::ShutdownSignal;
-use rempart_identity::WebTls;
-use rempart_identity::web::{self, WebTlsError};
+use rempart_mutual_tls::WebTls;
+use rempart_mutual_tls::web::{self, WebTlsError};
 use tokio::net::TcpListener;
 
 use crate::auth::Authenticator;

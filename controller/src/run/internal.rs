@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use rempart_identity::{AcceptedStream, multiplex, peer};
+use rempart_mutual_tls::{AcceptedStream, multiplex, peer};
 use rempart_proto::raft::v1::history_server::HistoryServer;
 use tokio::sync::watch;
 use tokio_stream::wrappers::ReceiverStream;
@@ -11,16 +11,17 @@ use tonic::service::Routes;
 use tonic::service::interceptor::{InterceptedService, InterceptorLayer};
 use tonic::{Request, Status};
 
+use crate::audit::history;
+use crate::backup::recovery::Relays;
 use crate::blob::Blobs;
+use crate::console;
 use crate::fleet::Fleet;
-use crate::instance_metrics::MetricsStore;
+use crate::leader::volume_backups::BackupDispatcher;
 use crate::pki::{self, Enrolment};
 use crate::raft::{self, Node};
-use crate::recovery::Relays;
 use crate::replica::Replica;
 use crate::service::Service;
-use crate::volume_backups::BackupDispatcher;
-use crate::{console, history};
+use crate::telemetry::instance_metrics::MetricsStore;
 
 /// The services on the internal listener.
 pub(super) struct InternalServices {
@@ -63,7 +64,7 @@ pub(super) async fn serve_internal(
         Ok(peer::admit(request, |certificate| pki::check_certificate(&replica.state(), certificate)))
     };
     let check = |request: Request<()>| -> Result<Request<()>, Status> {
-        rempart_identity::require_controller(&request)?;
+        rempart_mutual_tls::require_controller(&request)?;
         Ok(request)
     };
     // A multiplexed channel outlives its admission, so each of its calls is authorised like any other.

@@ -9,21 +9,22 @@ use rempart_model::ClusterVersion;
 use tokio::sync::watch;
 
 use super::core::Core;
-use crate::audit_trail::{AuditTrail, AuditTree, RefusalRecorder};
+use crate::audit::{AuditTrail, AuditTree, RefusalRecorder};
 use crate::auth::Authenticator;
 use crate::backup::Backups;
+use crate::backup::recovery::{KitIssuer, Relays};
 use crate::blob::{self, Blobs};
 use crate::config::RunArgs;
 use crate::console::{self, Consoles};
 use crate::fleet::{DeadHostTime, Fleet};
-use crate::instance_metrics::MetricsStore;
+use crate::http;
+use crate::leader::reconcile;
+use crate::leader::volume_backups::BackupDispatcher;
 use crate::pki::Enrolment;
-use crate::recovery::{KitIssuer, Relays};
 use crate::service::{Observations, Service, Settings as ServiceSettings};
 use crate::statements::Statements;
 use crate::store::projection::{Health, Projection};
-use crate::volume_backups::BackupDispatcher;
-use crate::{http, reconcile};
+use crate::telemetry::instance_metrics::MetricsStore;
 
 /// All services, and the channels through which background tasks report to them.
 pub(super) struct Services {
@@ -173,7 +174,7 @@ impl Services {
             relying_party: crate::auth::RelyingParty::at(&public_url),
             public_url,
             web_dir: settings.web_dir.clone(),
-            distributions: crate::distributions::load(settings.blobs.image_catalogue.as_deref())?,
+            distributions: crate::blob::distributions::load(settings.blobs.image_catalogue.as_deref())?,
             self_service: http::SelfService {
                 quota: settings.self_service_quota.iter().copied().collect(),
                 except: settings.self_service_except.clone(),

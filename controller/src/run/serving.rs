@@ -8,7 +8,7 @@ use futures::future::{FutureExt as _, TryFutureExt as _, select_all};
 use rempart_daemon::http::TowerToHyperService;
 use rempart_daemon::metrics;
 use rempart_daemon::signals::ShutdownSignal;
-use rempart_identity::{WebTls, accept};
+use rempart_mutual_tls::{WebTls, accept};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -18,23 +18,14 @@ use super::background::BackgroundTasks;
 use super::core::{Core, Listeners};
 use super::exposure::exposure;
 use super::internal::{InternalServices, serve_internal};
-use super::services::{Services, cluster_version_limit};
-use crate::certificate_orders::{AcmeClient, CertificateOrders};
+use super::leader_tasks;
+use super::services::Services;
+use crate::audit::history;
 use crate::config::RunArgs;
-use crate::download::Downloader;
-use crate::history;
 use crate::http::{self, Interface};
-use crate::image_downloads::ImageDownloads;
-use crate::model_downloads::ModelDownloads;
-use crate::notifications::{DeliveryLimits, Mailer, Notifier, WebhookClient};
-use crate::object_accounts::AccountReconciler;
-use crate::object_gateway::GatewayClients;
 use crate::pki::{self, ClusterDir, Peers, RollbackGuard};
 use crate::raft::Node;
-use crate::reconcile::{self, FoundingSettings};
-use crate::recovery::BackupScheduler;
 use crate::replica::Replica;
-use crate::sole_copies::SoleCopies;
 use crate::store::Store;
 use crate::store::projection::{Health, Projection};
 use crate::telemetry::server::ServerMonitor;
@@ -69,18 +60,13 @@ impl RunningController {
         services: Services,
         listeners: Listeners,
     ) -> anyhow::Result<RunningController> {
-        let acme = settings
-            .acme
-            .acme_directory
-            .clone()
-            .map(|directory| AcmeClient::new(directory, settings.acme.acme_ca_file.as_deref()));
-        let acme = acme.transpose().map_err(anyhow::Error::msg)?;
         let mut background = BackgroundTasks::default();
         background.spawn(
             "membership watcher",
             follow_members(core.node.clone(), core.peers.clone(), core.cluster_dir.clone()),
         );
         background.spawn("leader probe", services.service.clone().probe());
+        leader_tasks::spawn(&mut background, settings, explicit_settings, &core, &services)?;
         let web = listeners.web_tls.as_ref().and_then(WebTls::validity);
         let listening = listen(settings, &core, &services, listeners)?;
         let Core { members, cluster_dir, keys, peers, rollback_guard, store, projection, replica, node } =
@@ -94,36 +80,6 @@ impl RunningController {
         );
         background.spawn("log purge", purge_log_after_upgrades(node.clone(), replica.clone()));
         background.spawn("blob reconciler", services.blobs.clone().reconcile_forever());
-        let (models, images) = downloads(&settings.blobs, &node, &replica, &services, keys.sealer.clone());
-        background.spawn("model downloads", replica.once_served(models.run()));
-        background.spawn("image downloads", replica.once_served(images.run()));
-        let orders = CertificateOrders {
-            node: node.clone(),
-            replica: replica.clone(),
-            sealer: keys.sealer.clone(),
-            fleet: services.fleet.clone(),
-            client: acme,
-        };
-        background.spawn("certificate orders", replica.once_served(orders.run()));
-        let gateways = GatewayClients::new(keys.sealer.clone());
-        let accounts = AccountReconciler { node: node.clone(), replica: replica.clone(), gateways };
-        background.spawn("object storage accounts", replica.once_served(accounts.run()));
-        background.spawn(
-            "notifier",
-            replica.once_served(notifier(settings, &node, &replica, &services, keys.sealer.clone()).run()),
-        );
-        background.spawn("backup dispatcher", replica.once_served(services.volume_backups.clone().run()));
-        let scheduler = BackupScheduler {
-            node: node.clone(),
-            replica: replica.clone(),
-            backups: services.http.backups.clone(),
-            blobs: services.blobs.clone(),
-            relays: services.relays.clone(),
-            cluster_dir: cluster_dir.clone(),
-            sealer: keys.sealer.clone(),
-            settings: explicit_settings,
-        };
-        background.spawn("control plane backups", replica.once_served(scheduler.run()));
         background.spawn("metrics sweeper", services.http.metrics.clone().sweep_forever());
         let machine =
             ServerMonitor { data_dir: settings.data_dir.clone(), credentials: keys.credentials.clone(), web };
@@ -137,33 +93,11 @@ impl RunningController {
         if let Some(days) = settings.audit_days {
             background.spawn("audit trail trimming", history::trim(store.clone(), days));
         }
-        spawn_audit_tasks(&mut background, settings, &node, &replica, &services)?;
+        let refusals = services.http.refusal_recorder.clone().run(services.service.clone());
+        background.spawn("refusal recorder", replica.once_served(refusals));
         let authenticator = services.authenticator.clone();
         background.spawn("issuer key refresh", async move { authenticator.refresh_keys_forever().await });
-        let founding = FoundingSettings {
-            cluster_id: keys.cluster.cluster_id,
-            region: keys.cluster.region.clone(),
-            zones: keys.cluster.zones.clone(),
-            network_policy: keys.cluster.network_policy,
-        };
         background.spawn("certificate renewal", pki::keep_certificate(cluster_dir, keys.clone()));
-        let sole_copies =
-            SoleCopies { node: node.clone(), peers, blobs: services.blobs.clone(), store: store.clone() };
-        let reconciling = reconcile::run(
-            node.clone(),
-            replica,
-            services.fleet.clone(),
-            founding,
-            replica_queries(&services, sole_copies),
-            projection.pressure(),
-            reconcile::Settings {
-                deadline_percent: settings.deadline_percent,
-                compare_every: Duration::from_secs(settings.compare_seconds),
-                cluster_version_limit: cluster_version_limit(settings),
-                secrets: keys.sealer.clone(),
-            },
-        );
-        background.spawn("reconciling", reconciling);
         tracing::info!(replica_id = settings.replica_id, http = %settings.http_listen, internal = %settings.internal_listen, "serving");
         Ok(RunningController {
             node,
@@ -278,31 +212,6 @@ fn listen(
     Ok(listening)
 }
 
-/// Builds the reconcilers' interface for querying other controllers and reporting blocked removals.
-fn replica_queries(services: &Services, sole_copies: SoleCopies) -> reconcile::ReplicaAccess {
-    let service = services.service.clone();
-    let fetch_reports: reconcile::FetchReports = Arc::new(move || {
-        let service = service.clone();
-        Box::pin(async move { service.reports().await })
-    });
-    let service = services.service.clone();
-    let fetch_addresses: reconcile::FetchAddresses = Arc::new(move |id, address| {
-        let service = service.clone();
-        Box::pin(async move { service.addresses_of(id, &address).await })
-    });
-    let sole_copies = Arc::new(sole_copies);
-    let check_leaving: reconcile::CheckLeaving = Arc::new(move |id| {
-        let sole_copies = sole_copies.clone();
-        Box::pin(async move { sole_copies.only_on(id).await })
-    });
-    reconcile::ReplicaAccess {
-        fetch_reports,
-        fetch_addresses,
-        check_leaving,
-        held_up: services.held_up.clone(),
-    }
-}
-
 /// Records for later starts that this controller had the State of a founded cluster.
 async fn record_membership(replica: Replica, mut guard: RollbackGuard, cluster_dir: ClusterDir) {
     let mut states = replica.watch();
@@ -359,78 +268,4 @@ async fn projection_failed(projection: &Projection) -> String {
         Ok(Health::Failed { why }) => why.to_string(),
         _ => "the projection ended".to_owned(),
     }
-}
-
-/// Returns the leader's downloads, each with the networks that its URLs may reach.
-fn downloads(
-    options: &crate::config::BlobOptions,
-    node: &Node,
-    replica: &Replica,
-    services: &Services,
-    sealer: Arc<crate::pki::Sealer>,
-) -> (ModelDownloads, ImageDownloads) {
-    let (of_operators, of_tenants) = (&options.download_networks[..], &options.tenant_download_networks[..]);
-    let models = ModelDownloads {
-        node: node.clone(),
-        replica: replica.clone(),
-        blobs: services.blobs.clone(),
-        sealer,
-        downloader: Downloader::for_operators(of_operators, options.proxy()),
-        max_bytes: options.upload_max_bytes,
-    };
-    let images = ImageDownloads {
-        node: node.clone(),
-        replica: replica.clone(),
-        blobs: services.blobs.clone(),
-        for_operators: Downloader::for_operators(of_operators, options.proxy()),
-        for_tenants: Downloader::for_tenants(of_tenants, options.proxy()),
-        for_catalogue: Downloader::for_operators(&[of_operators, of_tenants].concat(), options.proxy()),
-        catalogue: services.http.distributions.clone(),
-        max_bytes: options.upload_max_bytes,
-        max_decompressed_bytes: options.decompress_max_bytes,
-    };
-    (models, images)
-}
-
-fn notifier(
-    settings: &RunArgs,
-    node: &Node,
-    replica: &Replica,
-    services: &Services,
-    sealer: Arc<crate::pki::Sealer>,
-) -> Notifier {
-    let options = settings.notifications.clone();
-    Notifier {
-        node: node.clone(),
-        replica: replica.clone(),
-        sealer,
-        mailer: options.smtp_url.zip(options.smtp_from).map(|(server, sender)| Mailer { server, sender }),
-        webhooks: WebhookClient { allowed: options.webhook_networks, proxy: settings.blobs.proxy() },
-        limits: DeliveryLimits::new(options.emails_per_hour).into(),
-        public_url: services.http.public_url.clone(),
-    }
-}
-
-/// Starts the tasks that add refused requests to the audit trail, sign it and stream it.
-fn spawn_audit_tasks(
-    background: &mut BackgroundTasks,
-    settings: &RunArgs,
-    node: &Node,
-    replica: &Replica,
-    Services { http, service, .. }: &Services,
-) -> anyhow::Result<()> {
-    let stream = http.audit_trail.clone().stream(
-        settings.log_server.client()?,
-        node.clone(),
-        replica.clone(),
-        service.clone(),
-    );
-    background.spawn("audit stream", replica.once_served(stream));
-    background.spawn(
-        "audit checkpoints",
-        replica.once_served(http.audit_tree.clone().sign_periodically(node.clone())),
-    );
-    background
-        .spawn("refusal recorder", replica.once_served(http.refusal_recorder.clone().run(service.clone())));
-    Ok(())
 }

@@ -3,8 +3,8 @@
 
 use rempart_api::cluster::ReplicaReport;
 use rempart_api::json;
-use rempart_identity::{MuxChannel, pool::was_refused, require_controller};
 use rempart_model::ServerAddresses;
+use rempart_mutual_tls::{MuxChannel, pool::was_refused, require_controller};
 use rempart_proto::raft::v1::leader_client::LeaderClient;
 use rempart_proto::raft::v1::leader_server::{Leader, LeaderServer};
 use rempart_proto::raft::v1::{Payload, ReadIndexRequest, ReadIndexResponse, ReportRequest};

@@ -109,8 +109,7 @@ impl Service {
 
     pub(crate) async fn list_buckets(&self, caller: &Caller, urn: &Urn) -> Result<BucketList, ServiceError> {
         let (_, _, buckets) = self.account_buckets(caller, urn, VerbSet::GET).await?;
-        let mut list = BucketList::default();
-        list.items = buckets.iter().map(GatewayBucket::summary).collect();
+        let list = BucketList { items: buckets.iter().map(GatewayBucket::summary).collect() };
         Ok(list)
     }
 

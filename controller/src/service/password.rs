@@ -35,8 +35,9 @@ impl Service {
             return Err(Refusal::conflict(why).into());
         };
         tracing::info!(target: "audit", request_id = %id, instance = %urn, subject, "initial password revealed");
-        let mut answer = InitialPassword::default();
-        answer.password = self.inner.sealer.initial_password(instance.uid, &detail.instance_id(instance.uid));
+        let answer = InitialPassword {
+            password: self.inner.sealer.initial_password(instance.uid, &detail.instance_id(instance.uid)),
+        };
         Ok(answer)
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Invariant: an existing tenant is never handed out. If a name is taken, another one is tried.
 
+use rempart_api::session::MAX_LISTED_TENANTS;
 use rempart_api::tenancy::{Quota, TenantSpec};
 use rempart_api::{Kind, Urn, check_short_name};
 use rempart_model::{RefusalClass, SHARED_TENANT, State, canonical_tenant};
@@ -20,7 +21,7 @@ const SLICE_SIZE: usize = 1000;
 impl Service {
     /// Returns the first hundred tenants, by name, that `subject` belongs to in the local State.
     pub async fn tenants_of(&self, subject: &str) -> Vec<String> {
-        self.tenants(100, |state, tenant| state.knows(tenant, subject)).await
+        self.tenants(MAX_LISTED_TENANTS, |state, tenant| state.knows(tenant, subject)).await
     }
 
     async fn tenants(&self, most: usize, wanted: impl Fn(&State, &str) -> bool) -> Vec<String> {

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use rempart_api::Urn;
 use rempart_api::storage::Unlock;
+use rempart_backup_repository::RepositoryError;
+use rempart_backup_repository::key::{Identity, identities};
+use rempart_backup_repository::seal::{disk_key, host_keys, volume_key};
 use rempart_model::{
     BackupDisk, Command, CustomerKey, Detail, FieldError, Object, Refusal, RefusalClass, State, UnlockCommand,
 };
 use rempart_proto::agent::v1::GivenKey;
-use rempart_vault::RepositoryError;
-use rempart_vault::key::{Identity, identities};
-use rempart_vault::seal::{disk_key, host_keys, volume_key};
 use uuid::Uuid;
 
 use super::{Fault, Service, ServiceError};

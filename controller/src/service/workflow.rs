@@ -88,8 +88,7 @@ impl Service {
             Call::Batch { writes, mode, .. } => (self.plan_writes(state, request, writes, context)?, mode),
             _ => return Err(ServiceError::Fault(Fault::Internal("a single write was planned".to_owned()))),
         };
-        let mut plan = Plan::default();
-        plan.id = plan_id(state, &planned);
+        let mut plan = Plan { id: plan_id(state, &planned), ..Plan::default() };
         if matches!(mode, Mode::Confirmed(id) if *id != plan.id) {
             return Err(Refusal::plan_changed().into());
         }

@@ -11,9 +11,9 @@ use rempart_daemon::provision;
 use tokio::runtime::Runtime;
 use toml::{Table, Value};
 
+use super::restore::StoredBackups;
 use super::{ACCOUNT, CLUSTER_DIR, DATA_DIR, INTERNAL_PORT, next_steps};
 use crate::print_line;
-use crate::restoring::StoredBackups;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const LISTENERS: [&str; 3] = ["http-listen", "operator-listen", "metrics-listen"];

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use rempart_identity::{Ca, Credentials, Identity, Key};
+use rempart_mutual_tls::{Ca, Credentials, Identity, Key};
 use rempart_proto::raft::v1::raft_server::RaftServer;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::{AbortHandle, JoinHandle};
@@ -14,10 +14,10 @@ use tonic::codegen::Service as _;
 use uuid::Uuid;
 
 use crate::fleet::{DeadHostTime, Fleet};
+use crate::leader::reconcile::{self, FoundingSettings};
 use crate::pki::{Peers, Sealer};
 use crate::raft::simulated::{self, Pause};
 use crate::raft::{Limits, Node, RaftService, Settings, services};
-use crate::reconcile::{self, FoundingSettings};
 use crate::replica::{Applier, Quarantine, Replica, read};
 use crate::service::{Observations, Service};
 use crate::store::projection::{self, Health, Projection};

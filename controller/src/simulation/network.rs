@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, StreamBody};
-use rempart_identity::Lane;
+use rempart_mutual_tls::Lane;
 use rempart_proto::agent::v1::FencingRequest;
 use tokio::sync::oneshot;
 use tonic::Status;

@@ -13,8 +13,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rempart_api::{Kind, Timestamp, Urn};
-use rempart_identity::Lane;
 use rempart_model::{Command, ReplicaCommand, ReplicaIntent};
+use rempart_mutual_tls::Lane;
 use serde_json::json;
 use tonic::body::Body;
 

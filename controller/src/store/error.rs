@@ -6,7 +6,6 @@ use super::embedded::EmbeddedError;
 
 /// Failure of a store operation. Each message names the object, location, cause and next step.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum StoreError {
     /// The private Postgres could not be set up, started or stopped.
     #[error(transparent)]

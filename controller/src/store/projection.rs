@@ -26,6 +26,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{ExponentialBuilder, Retryable as _};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -195,8 +196,10 @@ pub struct Projection {
 
 /// Interval at which an idle projection checks that Postgres is reachable and at the expected index.
 const IDLE_PROBE_INTERVAL: Duration = Duration::from_secs(5);
-const MIN_BACKOFF: Duration = Duration::from_millis(20);
-const MAX_BACKOFF: Duration = Duration::from_secs(1);
+const RETRIES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(20))
+    .with_max_delay(Duration::from_secs(1))
+    .without_max_times();
 
 impl Projection {
     /// Starts writing to `store`, opening it first if necessary; pushed batches wait meanwhile. `applied` is the store's applied
@@ -357,23 +360,14 @@ impl<K: BatchStore> Writer<K> {
     }
 
     async fn open(&self) -> Result<(), StoreError> {
-        let mut pause = MIN_BACKOFF;
-        while let Err(error) = self.store.ready().await {
-            self.wait_out(error, &mut pause).await?;
-        }
-        self.mark_working();
-        Ok(())
+        self.with_retries(|| self.store.ready()).await
     }
 
     async fn write(&self, batch: &Batch) -> Result<(), StoreError> {
-        let mut pause = MIN_BACKOFF;
         if planted("flushed-before-the-commit") {
             self.flushed.send_replace(Some(batch.applied_index()));
         }
-        while let Err(error) = self.store.commit(batch).await {
-            self.wait_out(error, &mut pause).await?;
-        }
-        self.mark_working();
+        self.with_retries(|| self.store.commit(batch)).await?;
         self.flushed.send_replace(Some(batch.applied_index()));
         self.queue.written(batch.bytes());
         Ok(())
@@ -381,27 +375,20 @@ impl<K: BatchStore> Writer<K> {
 
     /// Checks an idle database, so that a replica notices the loss of its Postgres before it has something to write.
     async fn probe(&self) -> Result<(), StoreError> {
-        let mut pause = MIN_BACKOFF;
-        let actual = loop {
-            match self.store.applied_index().await {
-                Ok(actual) => break actual,
-                Err(error) => self.wait_out(error, &mut pause).await?,
-            }
-        };
-        self.mark_working();
+        let actual = self.with_retries(|| self.store.applied_index()).await?;
         let expected = *self.flushed.borrow();
         if actual == expected { Ok(()) } else { Err(self.store.out_of_step(expected, actual)) }
     }
 
-    /// Sleeps with exponential backoff after a transient error. Returns any other error immediately.
-    async fn wait_out(&self, error: StoreError, pause: &mut Duration) -> Result<(), StoreError> {
-        if !error.is_transient() {
-            return Err(error);
-        }
-        self.mark_degraded(&error);
-        sleep(*pause).await;
-        *pause = (*pause * 2).min(MAX_BACKOFF);
-        Ok(())
+    /// Repeats `work` after every transient error, and reports the database as degraded meanwhile.
+    async fn with_retries<T, F: Future<Output = Result<T, StoreError>>>(
+        &self,
+        work: impl FnMut() -> F,
+    ) -> Result<T, StoreError> {
+        let retried = work.retry(RETRIES).when(StoreError::is_transient);
+        let result = retried.notify(|error, _| self.mark_degraded(error)).await?;
+        self.mark_working();
+        Ok(result)
     }
 
     fn mark_working(&self) {

@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use metrics::gauge;
 use rempart_api::Timestamp;
 use rempart_api::cluster::{CertificateReport, CertificateUse, MachineReport};
-use rempart_identity::Credentials;
-use rempart_identity::certificate::Validity;
+use rempart_mutual_tls::Credentials;
+use rempart_mutual_tls::certificate::Validity;
 use tokio::sync::watch;
 
 use super::set_gauge;

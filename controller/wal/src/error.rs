@@ -4,7 +4,6 @@ use std::{io, path::PathBuf};
 
 /// A rejected or failed log operation.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The operating system refused a file operation. From a call that writes, this poisons the
     /// [`Wal`](crate::Wal).

@@ -3,6 +3,7 @@
 
 use rempart_api::fields::{Secrecy, secrecy};
 use rempart_api::network::Protocol;
+use rempart_api::object_storage::SECRET_KEY;
 use rempart_api::trace::Connection;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -182,7 +183,7 @@ fn tool(name: &str, description: &str, properties: &Value, required: &[&str], hi
 pub fn for_language_model(mut response: Value) -> Value {
     let Value::Object(members) = &mut response else { return response };
     members.retain(|name, _| {
-        !["blockedId", "messageId", "waitsForId", "nextId", "secretKey"].contains(&name.as_str())
+        !["blockedId", "messageId", "waitsForId", "nextId", SECRET_KEY].contains(&name.as_str())
             // The names of URLs also occur outside specs, where they are not secret.
             && matches!(secrecy(name), None | Some(Secrecy::CapabilityUrl))
     });

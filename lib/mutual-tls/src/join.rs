@@ -49,7 +49,7 @@ pub struct Joined {
     pub ca: CertificateDer<'static>,
     /// Controllers only: the cluster's keys, encrypted to the exchange key.
     pub keys: Option<SealedKeys>,
-    /// The controllers' internal listeners by id. Empty if a controller of an earlier release responded.
+    /// The controllers' internal listeners by id. Empty until the cluster is founded.
     pub controllers: BTreeMap<u64, String>,
     /// The zones that a host may be in. A single entry if the zone is already decided.
     pub zones: Vec<String>,

@@ -1,9 +1,9 @@
 //! Identifies the caller of a gRPC request. Every service of the internal listener does this first:
 //!
 //! ```ignore
-//! let host = rempart_identity::require_host(&request)?;       // only hosts may call; this one does
-//! let id = rempart_identity::require_controller(&request)?;   // only replicas may call
-//! match rempart_identity::identity(&request)? { .. }          // either may
+//! let host = rempart_mutual_tls::require_host(&request)?;       // only hosts may call; this one does
+//! let id = rempart_mutual_tls::require_controller(&request)?;   // only replicas may call
+//! match rempart_mutual_tls::identity(&request)? { .. }          // either may
 //! ```
 
 use std::sync::Arc;

@@ -44,9 +44,7 @@ impl Engine {
         for text in
             texts.iter().filter_map(Value::as_str).filter(|text| text.len() as u64 + SPECIAL_TOKENS >= limit)
         {
-            let answer: Value =
-                self.post("/tokenize", &json!({"content": text, "add_special": true})).await?.json().await?;
-            match items(&answer["tokens"]).len() as u64 {
+            match self.tokenize(&json!({"content": text, "add_special": true})).await? {
                 length if length > limit => return Err(ApiError::ContextExceeded { limit }),
                 length if length == limit => at_limit = Some(text),
                 _ => {}

@@ -100,8 +100,12 @@ impl Engine {
     }
 
     async fn count_tokens(&self, text: &str) -> Result<u64, ApiError> {
-        let answer: Value =
-            self.post("/tokenize", &json!({"content": text, "parse_special": false})).await?.json().await?;
+        self.tokenize(&json!({"content": text, "parse_special": false})).await
+    }
+
+    /// Returns the number of tokens in the engine's answer to a request for them.
+    pub(super) async fn tokenize(&self, request: &Value) -> Result<u64, ApiError> {
+        let answer: Value = self.post("/tokenize", request).await?.json().await?;
         Ok(items(&answer["tokens"]).len() as u64)
     }
 

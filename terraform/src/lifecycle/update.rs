@@ -11,7 +11,7 @@ use serde_json::Value as Json;
 
 use super::{Lifecycle, Outcome, Run, WaitResult, body, is_recreated, recreated, timeout};
 use crate::conflict::RetrySchedule;
-use crate::convert::{from_api, is_same};
+use crate::convert::{from_api, is_same, keep_unknown};
 use crate::diagnostics::{error, from_failure, full_name};
 use crate::extra_attributes::add_untraced;
 use crate::foreign_volumes::put_keeping;
@@ -68,7 +68,8 @@ impl Lifecycle<'_> {
         }
         let mut body = body(self.resource, planned);
         add_untraced(self.resource, config, Some(prior), &stored.spec, &mut body["spec"]);
-        let body = rempart_api::settings::keeping_omitted(&settings::changes(self.resource, prior, body));
+        let mut body = rempart_api::settings::keeping_omitted(&settings::changes(self.resource, prior, body));
+        keep_unknown(&Type::Object(self.resource.spec.clone()), &stored.spec, &mut body["spec"], &urn);
         if self.needs_put(&urn, prior, planned) {
             let mut body = body.clone();
             if urn.kind() == Kind::Instance {

@@ -12,7 +12,7 @@ use serde::Deserialize;
 const FEATURES_PACKAGE: &str = "--package=rempart-test-features";
 
 /// Test programs that start the binaries of other packages, which cargo cannot know.
-const NEED_ALL_BINARIES: [&str; 2] = ["e2e", "bench"];
+const NEED_ALL_BINARIES: [&str; 3] = ["e2e", "bench", "ceph_setup"];
 
 /// A compiled program: the fields that we need of cargo's `compiler-artifact` message.
 #[derive(Deserialize)]

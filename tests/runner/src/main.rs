@@ -211,7 +211,7 @@ fn execute<'a>(
     }
     // Without a seed, proptest draws a new one in every run.
     suite.env.entry("PROPTEST_RNG_SEED".to_owned()).or_insert_with(|| "1".to_owned());
-    // For lib/lab/src/shared_fixture.rs. The account of Postgres has to pass through it.
+    // For tests/lab/src/shared_fixture.rs. The account of Postgres has to pass through it.
     let fixtures = tempfile::Builder::new().permissions(Permissions::from_mode(0o711)).tempdir()?;
     suite.env.insert("REMPART_TEST_FIXTURES".to_owned(), fixtures.path().display().to_string());
 

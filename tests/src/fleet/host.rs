@@ -7,21 +7,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use rempart_agent::admission::renewal;
 use rempart_agent::console::Consoles;
 use rempart_agent::disk::ceph::CephPools;
 use rempart_agent::disk::image::ImageStore;
 use rempart_agent::disk::simulated::SimulatedDisks;
 use rempart_agent::disk::volumes::Volumes;
-use rempart_agent::execute::{Executor, SharedLedger};
-use rempart_agent::fencing::Fencing;
+use rempart_agent::execute::Executor;
+use rempart_agent::gpus::Gpus;
 use rempart_agent::identity::{self, Controllers, JoinTokenSource};
 use rempart_agent::layout::{DataDir, DataDirLock};
-use rempart_agent::ledger::Ledger;
+use rempart_agent::ledger::{Ledger, SharedLedger};
 use rempart_agent::networks::NetworkReports;
 use rempart_agent::reconcile::Reconciler;
+use rempart_agent::services::ServiceStates;
+use rempart_agent::session::fencing::Fencing;
 use rempart_agent::session::introduction::HelloSource;
 use rempart_agent::session::{self, SessionContext};
 use rempart_agent::stop::StopSignal;
+use rempart_agent::uploads::Uploads;
 use rempart_agent::vm::simulated::{GuestBehaviour, SimulatedHypervisor};
 use rempart_agent::world::HostContext;
 use rempart_proto::agent::v1::Capacity;
@@ -95,7 +99,7 @@ pub(crate) async fn start(
 
     let stop = settings.stop.clone();
     let controllers = Controllers::new(settings.controllers.clone(), identity.credentials.clone());
-    tokio::spawn(identity::keep_certificate(
+    tokio::spawn(renewal::keep_certificate(
         identity,
         controllers.clone(),
         ledger.admission().clone(),
@@ -116,9 +120,11 @@ pub(crate) async fn start(
         disks: disks.clone(),
         ledger: ledger.clone(),
     });
+    let uploads = Uploads::default();
     let consoles = Consoles::new(
         Volumes::new(data.clone(), ledger.keys().clone()),
         ledger.clone(),
+        uploads.clone(),
         hypervisor.clone(),
         controllers.clone(),
         None,
@@ -133,6 +139,9 @@ pub(crate) async fn start(
         image_grace: IMAGE_GRACE,
         ledger: ledger.clone(),
         networks: None,
+        gpus: Gpus::default(),
+        services: ServiceStates::default(),
+        uploads,
     };
     let (core, notify, observations) = Reconciler::new(executor, settings.poll_interval);
     let network_reports = NetworkReports::default();
@@ -150,6 +159,7 @@ pub(crate) async fn start(
             .then(|| crate::services::start(&controllers, &ledger, &network_reports)),
         hypervisor,
         ledger: ledger.clone(),
+        gpus: Gpus::default(),
     });
     let context = SessionContext {
         ceph,

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rempart_agent::disk::simulated::SimulatedDisks;
-use rempart_agent::execute::SharedLedger;
 use rempart_agent::identity::Controllers;
+use rempart_agent::ledger::SharedLedger;
 use rempart_agent::vm::Hypervisor as _;
 use rempart_agent::vm::simulated::SimulatedHypervisor;
 use serde::Serialize;

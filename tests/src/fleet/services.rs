@@ -4,8 +4,8 @@
 use std::net::{Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use rempart_agent::execute::SharedLedger;
 use rempart_agent::identity::Controllers;
+use rempart_agent::ledger::SharedLedger;
 use rempart_agent::networks::NetworkReports;
 use rempart_proto::agent::v1::{HostSurvey, MemberHealth, Underlay};
 use rempart_proto::backup::v1::backups_client::BackupsClient;

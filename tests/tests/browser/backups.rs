@@ -31,8 +31,7 @@ pub(super) async fn instance_is_restored_into_another_workspace(fixture: &Fixtur
     let restored = Urn::in_workspace(Kind::Instance, "acme", "late", "web-1");
     let spec = alice.get(&restored).await.expect("an instance").spec;
     assert_eq!(spec["dataVolumes"].as_array().map(Vec::len), Some(1), "{spec}");
-    let mut delete = Delete::default();
-    delete.data_volumes = DataVolumes::All;
+    let delete = Delete { data_volumes: DataVolumes::All, ..Delete::default() };
     let plan = alice.workflow(&restored, &Workflow::Delete(delete), &Mode::Run).await.expect("it is deleted");
     for urn in plan.resources(ChangeAction::Delete) {
         fixture.wait_until_deleted(urn).await;

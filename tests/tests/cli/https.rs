@@ -6,7 +6,7 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
-use rempart_identity::certificate::to_pem;
+use rempart_mutual_tls::certificate::to_pem;
 use rempart_tests::{Cluster, WAIT_TIMEOUT, until, write_secret};
 
 use super::{CliUser, UNREACHABLE, USAGE, check_failure};

@@ -11,6 +11,7 @@ mod limits;
 mod migration;
 mod networks;
 mod nouns;
+mod prompts;
 mod rebuild;
 mod uploads;
 mod usage_errors;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use rempart_api::{Kind, Urn};
-use rempart_identity::ExpectedPeer;
+use rempart_mutual_tls::ExpectedPeer;
 use rempart_proto::raft::v1::ReadIndexRequest;
 use rempart_proto::raft::v1::leader_client::LeaderClient;
 use rempart_tests::database::{AuditRow, audit_trail};

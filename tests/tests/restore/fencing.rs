@@ -1,7 +1,7 @@
 //! Tests fencing of the old cluster's controllers, which come back with their disks beside the restored one.
 
 use rempart_api::client::Client;
-use rempart_identity::ExpectedPeer;
+use rempart_mutual_tls::ExpectedPeer;
 use rempart_proto::blob::v1::HasRequest;
 use rempart_proto::blob::v1::blobs_client::BlobsClient;
 use rempart_proto::raft::v1::history_client::HistoryClient;

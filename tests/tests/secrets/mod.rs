@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use rempart_api::Urn;
 use rempart_api::console::ConsoleKind;
-use rempart_identity::join::{Applicant, JoinError, join};
-use rempart_identity::{JoinToken, Key};
+use rempart_mutual_tls::join::{Applicant, JoinError, join};
+use rempart_mutual_tls::{JoinToken, Key};
 use rempart_tests::{Lab, WAIT_TIMEOUT, console, instance, metrics, until_some};
 use serde_json::{Value, json};
 

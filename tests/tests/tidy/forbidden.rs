@@ -155,6 +155,7 @@ const MAY_SLEEP: Exceptions = &[
     ("agent/src/vm/libvirt/tests.rs", "waits until libvirt counts as unresponsive"),
     ("agent/tests/libvirt.rs", "`await_that`: polls for a condition"),
     ("demo/src/migration.rs", "paces the probes of an SSH session"),
+    ("tests/tests/object_storage/guard.py", "polls until a deadline, and varies the order of two writes"),
     ("tests/tests/migration/faults.rs", "`wait_for`: polls for a phase that lasts milliseconds"),
     ("tests/tests/migration/figures.rs", "polls libvirtd's state to time the guest's pause"),
     ("controller/src/raft/tests/cluster.rs", "`eventually`: polls a replica's status"),
@@ -173,7 +174,7 @@ const MAY_SLEEP: Exceptions = &[
     ("demo/src/directory.rs", "polls until the children of a killed command release the lock"),
     ("demo/src/processes.rs", "polls until the signalled processes have exited"),
     ("lib/daemon/src/http/tests.rs", "polls for the reset of a connection that the kernel closes silently"),
-    ("lib/lab/src/wait.rs", "`until`: the one loop of the cross-crate tests"),
+    ("tests/lab/src/wait.rs", "`until`: the one loop of the cross-crate tests"),
     (
         "tests/tests/bench/fleet/burst.rs",
         "polls until the hosts have all domains; clients that are asked to retry back off",
@@ -215,7 +216,7 @@ fn check_naps(tree: &SourceTree, exceptions: Exceptions) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut needed = Vec::new();
     for file in &tree.files {
-        let is_fixture = ["lib/lab/", "demo/"].iter().any(|directory| file.path.starts_with(directory));
+        let is_fixture = file.path.starts_with("demo/");
         let code = match (file.is_rust(), file.is_test() || is_fixture) {
             (true, true) => file.code.clone(),
             (true, false) => rust::only_tests(&file.code),

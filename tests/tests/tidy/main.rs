@@ -6,7 +6,7 @@
 //! | file | rules |
 //! |---|---|
 //! | `dependencies.rs` | dependencies between crates and between controller modules; libraries confined to adapters |
-//! | `layers.rs`, `kinds.rs` | the order of the folders in the model and in `agent/net`; the modules that may name a kind |
+//! | `layers.rs`, `kinds.rs` | the order of the modules in the model, the agent and the CLI; the modules that may name a kind |
 //! | `purity.rs` | APIs that the model must not use |
 //! | `structure.rs` | sizes and names of files, module docs, `unsafe` |
 //! | `forbidden.rs` | registries, developers' paths, sleeps in tests, killing by name |
@@ -125,6 +125,18 @@ fn model_features_form_no_cycle() {
 #[test]
 fn network_features_form_no_cycle() {
     enforce(|tree| layers::rule(tree, &layers::NET));
+}
+
+#[test]
+fn agent_modules_follow_their_order() {
+    enforce(|tree| layers::rule(tree, &layers::AGENT));
+}
+
+#[test]
+fn cli_modules_follow_their_order() {
+    enforce(|tree| layers::rule(tree, &layers::CLI));
+    enforce(|tree| layers::rule(tree, &layers::CLI_PLUMBING));
+    enforce(|tree| layers::rule(tree, &layers::CLI_COMMANDS));
 }
 
 #[test]

@@ -1,16 +1,13 @@
 //! Pebble, a real ACME certificate authority, in the external network of a fixture.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::path::PathBuf;
-use std::process::Command;
 
-use rempart_tests::{Daemon, ExternalNetwork, WAIT_TIMEOUT, until};
+use rempart_tests::pebble::{self, MANAGEMENT_ADDRESS};
+use rempart_tests::{Daemon, Forwarder, WAIT_TIMEOUT, free_port, until};
 use serde_json::json;
-use tokio::net::{TcpListener, TcpStream};
 
 use crate::traffic::fixture::Fixture;
-
-const DIRECTORY: &str = "127.0.0.1:14000";
 
 pub(crate) struct Pebble {
     _daemons: [Daemon; 2],
@@ -22,29 +19,12 @@ impl Pebble {
     /// Starts the authority and its DNS server, and restarts the controllers with the settings for it.
     pub(crate) async fn start(fixture: &mut Fixture, lifetime_seconds: u32) -> Pebble {
         let dir = fixture.dir.path().to_owned();
-        let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
-        let config = json!({ "pebble": {
-            "listenAddress": DIRECTORY, "managementListenAddress": "127.0.0.1:15000", "httpPort": 80, "tlsPort": 443,
-            "certificate": "pebble.pem", "privateKey": "pebble.key", "certificateValidityPeriod": lifetime_seconds,
-        } });
-        for (name, text) in [
-            ("pebble.pem", own.cert.pem()),
-            ("pebble.key", own.signing_key.serialize_pem()),
-            ("pebble.json", config.to_string()),
-        ] {
-            std::fs::write(dir.join(name), text).expect("it is written");
-        }
+        let port = free_port().expect("a port");
+        pebble::prepare(&dir, port, Some(lifetime_seconds)).expect("it is configured");
+        Forwarder::default().forward_into(fixture.external.namespace(), port).expect("the port is free");
         let spawn = |(program, arguments): (&str, &str)| {
-            let mut command = Command::new("nsenter");
-            command
-                .arg(format!("--net={}", fixture.external.namespace().display()))
-                .arg(program)
-                .args(arguments.split(' '));
-            command.current_dir(&dir).envs([
-                ("PEBBLE_VA_NOSLEEP", "1"),
-                ("PEBBLE_WFE_NONCEREJECT", "0"),
-                ("PEBBLE_AUTHZREUSE", "100"),
-            ]);
+            let mut command = pebble::command(&dir, &format!("{program} {arguments}"));
+            command.env("PEBBLE_AUTHZREUSE", "100");
             Daemon::spawn(program, command, &dir.join(format!("{program}.log"))).expect("it starts")
         };
         let daemons = [
@@ -53,12 +33,12 @@ impl Pebble {
         ]
         .map(spawn);
         let root = dir.join("root.pem");
-        let fetch = format!("curl -fk --noproxy * -o {} https://127.0.0.1:15000/roots/0", root.display());
+        let fetch =
+            format!("curl -fk --noproxy * -o {} https://{MANAGEMENT_ADDRESS}/roots/0", root.display());
         until("Pebble to start", WAIT_TIMEOUT, || fixture.external.run(&fetch).is_ok()).await;
 
-        let (cluster, ca_file) = (&mut fixture.cluster, dir.join("pebble.pem").display().to_string());
-        cluster.environment.push(("REMPART_ACME_DIRECTORY", format!("https://{}/dir", relay(dir).await)));
-        cluster.environment.push(("REMPART_ACME_CA_FILE", ca_file));
+        let cluster = &mut fixture.cluster;
+        cluster.environment.extend(pebble::controller_settings(&dir, port));
         for id in 1..=cluster.layout.founders {
             cluster.kill(id);
             cluster.start_controller(id).expect("it starts");
@@ -78,21 +58,4 @@ impl Pebble {
             format!("curl -f --noproxy * -d {} 127.0.0.1:8055/set-default-ipv4", json!({ "ip": address }));
         fixture.external.run(&request).expect("the DNS server accepts it");
     }
-}
-
-/// Returns a loopback address from which the controllers reach the directory in the external network of `dir`.
-async fn relay(dir: PathBuf) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let address = listener.local_addr().expect("an address");
-    tokio::spawn(async move {
-        while let Ok((mut client, _)) = listener.accept().await {
-            let server = ExternalNetwork::attach(&dir).connect_to(DIRECTORY.parse().expect("an address"));
-            tokio::spawn(async move {
-                let server = server?;
-                server.set_nonblocking(true)?;
-                tokio::io::copy_bidirectional(&mut client, &mut TcpStream::from_std(server)?).await
-            });
-        }
-    });
-    address
 }

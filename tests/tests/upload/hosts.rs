@@ -1,6 +1,6 @@
 //! Tests that a host's credentials give access only to the images of volumes placed on it.
 
-use rempart_identity::ExpectedPeer;
+use rempart_mutual_tls::ExpectedPeer;
 use rempart_proto::blob::v1::blobs_client::BlobsClient;
 use rempart_proto::blob::v1::{Blob, Format, HasRequest, PullRequest, ReadRequest};
 use rempart_tests::identity::{agent_credentials, connection};
@@ -11,7 +11,7 @@ use super::*;
 
 /// A host whose keys were stolen, and the internal address of the one controller.
 struct CompromisedHost {
-    credentials: rempart_identity::Credentials,
+    credentials: rempart_mutual_tls::Credentials,
     address: String,
 }
 

@@ -41,7 +41,7 @@ impl Mirror {
 
     /// Writes the built-in catalogue with this server in place of each distribution's, and returns its path.
     pub(crate) fn catalogue(&self, dir: &Path) -> String {
-        let built_in = include_str!("../../../controller/src/distributions.toml");
+        let built_in = include_str!("../../../controller/src/blob/distributions.toml");
         let path = dir.join("catalogue.toml");
         std::fs::write(&path, built_in.replace("https:/", &self.url)).expect("written");
         path.display().to_string()

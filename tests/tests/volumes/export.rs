@@ -42,6 +42,10 @@ async fn instance_survives_export_and_import() {
     check_ranged_downloads(&lab).await;
     let printed = succeeds(&lab, home, "export out");
     assert!(printed.contains("1 instance, 2 disks"), "{printed}");
+    // An existing directory may be readable by others.
+    let mut readable = std::process::Command::new("find");
+    readable.arg(home.join("out")).args(["-type", "f", "-perm", "/077"]);
+    assert_eq!(rempart_tests::stdout_of(&mut readable), "");
     assert!(printed.contains("volume \"spare\" in acme/w: it has never been used"), "{printed}");
     until_some("what it was read from to be gone", WAIT_TIMEOUT, || async {
         let left = succeeds(&lab, home, "list snapshots -w w");

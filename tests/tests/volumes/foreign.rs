@@ -10,7 +10,7 @@ use super::*;
 use crate::migration::scenario::rempart;
 use crate::traffic::fixture::Fixture;
 
-#[path = "../../../lib/foreign-vm/src/vma/writer.rs"]
+#[path = "../../../cli/foreign-vm/src/vma/writer.rs"]
 pub(super) mod vma;
 
 const VMX: &str = r#"config.version = "8"

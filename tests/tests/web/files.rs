@@ -65,9 +65,17 @@ async fn console_routes_and_assets_are_served_without_affecting_the_api() {
         header("cache-control").contains("immutable")
             && header("content-type").starts_with("text/javascript")
     );
+    assert_eq!(header("etag") + &header("last-modified") + &header("accept-ranges"), "");
     let (_, header, text) = get("/assets/app-1A2B.js", &[("accept-encoding", "gzip, br")]).await;
     assert_eq!((text.as_str(), header("content-encoding").as_str()), ("packed", "gzip"));
-    for path in ["/assets/..%2findex.html", "/assets/app-0000.js", "/assets/"] {
+    assert_eq!(get("/assets/app-1A2B.js", &[("accept-encoding", "gzip;q=0")]).await.2, "1");
+    for path in [
+        "/assets/..%2findex.html",
+        "/assets/%2findex.html",
+        "/assets/a%00.js",
+        "/assets/app-0000.js",
+        "/assets/",
+    ] {
         let (status, _, text) = get(path, &[]).await;
         assert!(status == 404 || status == 401, "{path}: {status} {text}");
     }

@@ -12,7 +12,7 @@ use crate::firewall::balancers::COUNTERS;
 use crate::firewall::connection_limits::DROPPED;
 use crate::firewall::frames::FRAMES_TABLE;
 use crate::firewall::routers;
-use crate::kernel::links::{Traffic, with_links};
+use crate::kernel::links::{Link, Traffic, with_links};
 use crate::kernel::namespace::in_namespace;
 use crate::kernel::ruleset::MAIN_TABLE;
 use crate::kernel::{connections, nft};
@@ -74,15 +74,17 @@ impl DataPlane {
         }
     }
 
-    /// Returns the bytes that the provider interface has received and sent; `None` unless it is in the edge, where the host cannot see it.
+    /// Returns the bytes that a physical provider interface has received and sent in the edge, where the host cannot see it. A virtual
+    /// one yields `None`, because the NIC below it has counted the same bytes.
     pub fn provider_bytes(&self) -> Option<[u64; 2]> {
-        // A link's counters are from the point of view of its other end.
-        self.edge
-            .as_ref()?
-            .on_provider("read the provider interface's counters", |_, link| {
-                Ok(Some([link.traffic.sent_bytes, link.traffic.received_bytes]))
-            })
-            .ok()?
+        let read = |_: &mut _, link: &Link| {
+            if link.is_virtual {
+                return Ok(None);
+            }
+            // A link's counters are from the point of view of its other end.
+            Ok(Some([link.traffic.sent_bytes, link.traffic.received_bytes]))
+        };
+        self.edge.as_ref()?.on_provider("read the provider interface's counters", read).ok()?
     }
 
     /// Returns the counters of each load balancer of a network.

@@ -56,6 +56,8 @@ pub(crate) struct Link {
     /// Counters from the point of view of the device's other end.
     pub(crate) traffic: Traffic,
     pub(crate) tunnel: Option<Tunnel>,
+    /// Whether software provides the device, as it does for VLANs, bridges and veth pairs.
+    pub(crate) is_virtual: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,7 +107,9 @@ fn link(header: &Ifinfomsg, attributes: &IterableLinkAttrs<'_>) -> Option<(Strin
         missed_packets: counted.tx_dropped,
         ..Traffic::default()
     };
-    Some((name, Link { index: u32::try_from(header.ifi_index).ok()?, settings, alias, traffic, tunnel }))
+    let index = u32::try_from(header.ifi_index).ok()?;
+    let is_virtual = attributes.get_linkinfo().is_ok_and(|info| info.get_kind().is_ok());
+    Some((name, Link { index, settings, alias, traffic, tunnel, is_virtual }))
 }
 
 /// Creates a VXLAN device in `namespace`. Its encapsulated packets originate in the namespace of `netlink`, because a VXLAN socket

@@ -166,3 +166,12 @@ fn host_never_proxies_a_reserved_address() {
     agent.apply(&tenant(302, 1, &["203.0.113.11"]).on(1)).unwrap();
     assert_eq!(agent.public_addresses().unwrap(), [address(PUBLIC[1])].into());
 }
+
+#[test]
+fn traffic_of_a_stacked_provider_interface_is_left_to_the_nic_below() {
+    let link = ProviderLink::new();
+    let agent = link.agent(1);
+    agent.apply(&tenant(301, 1, &PUBLIC).on(1)).unwrap();
+    link.resolves(PUBLIC[0], 1);
+    assert_eq!(agent.provider_bytes(), None);
+}

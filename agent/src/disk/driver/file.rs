@@ -11,7 +11,7 @@ use crate::disk::{DiskError, changes, overlay, snapshots};
 use crate::durable;
 use crate::keys::VolumeKey;
 use crate::layout::change_journal_file;
-use rempart_vault::Generation;
+use rempart_backup_repository::Generation;
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};

@@ -26,8 +26,8 @@ use crate::disk::tool_image::ToolImage;
 use crate::disk::volume::VolumeMetadata;
 use crate::keys::VolumeKey;
 use image::{RbdImage, Shrinking};
+use rempart_backup_repository::Generation;
 use rempart_ceph::CephPool;
-use rempart_vault::Generation;
 use std::ops::Range;
 use uuid::Uuid;
 

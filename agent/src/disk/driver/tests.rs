@@ -10,7 +10,7 @@ use crate::disk::volumes::Volumes;
 use crate::disk::{capture, volume};
 use crate::keys::{VolumeKey, VolumeKeys};
 use crate::layout::DataDir;
-use rempart_vault::{RestoreTarget as _, SourceDisk as _};
+use rempart_backup_repository::{RestoreTarget as _, SourceDisk as _};
 use std::process::Command;
 
 const MIB: u64 = 1 << 20;

@@ -2,7 +2,7 @@ use super::*;
 use crate::desired::Digest;
 use crate::identity::tests::{controllers, credentials};
 use crate::stop::StopSender;
-use rempart_identity::{Identity, accept};
+use rempart_mutual_tls::{Identity, accept};
 use rempart_proto::blob::v1::blobs_server::{Blobs, BlobsServer};
 use sha2::{Digest as _, Sha256};
 use std::path::PathBuf;

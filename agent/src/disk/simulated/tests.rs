@@ -99,6 +99,7 @@ async fn real_and_simulated_disks_share_a_contract() {
     let volumes = Volumes::new(data, Default::default());
     let backups = Backups::new(controllers.clone(), volumes.clone(), 1, 0, stop.clone());
     let source = ImageSource::new(controllers, stop);
-    let local = LocalDisks { volumes, images, source, backups, offered_mib: None };
+    let local =
+        LocalDisks { volumes, images, source, backups: std::sync::Arc::new(backups), offered_mib: None };
     tokio::task::spawn_blocking(move || contract(&local)).await.unwrap();
 }

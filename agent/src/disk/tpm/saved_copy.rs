@@ -3,7 +3,8 @@
 //! A copy is the base64 encoding of a random nonce and of a JSON document under AES-256-GCM. Its key is the SHA-256 digest of the
 //! text of the key that the controllers derive for the volume.
 
-use super::{TpmState, Tpms};
+use super::Tpms;
+use crate::desired::TpmState;
 use crate::disk::DiskError;
 use crate::disk::saved_variables::SavePoint;
 use crate::keys::VolumeKey;

@@ -3,11 +3,11 @@
 //! swtpm replaces its file by renaming, so a reader never sees a partial one. It does not sync, so a power cut can leave one.
 //! swtpm's user owns the file's directory, so links there are never followed.
 
-use super::TpmState;
-use crate::console::log::open;
+use crate::desired::TpmState;
 use crate::disk::{DiskError, uefi_variables};
 use crate::durable::{self, or_missing};
 use crate::layout::DataDir;
+use crate::serial_log::open;
 use rempart_image_format::tpm_state;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, DirBuilder, File};

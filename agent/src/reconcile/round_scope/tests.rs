@@ -3,9 +3,8 @@ use crate::desired::wire::Desired;
 use crate::desired::{Disk, Instance, Power, Presence, Stamp, Volume};
 use crate::disk::image::ImageStore;
 use crate::disk::simulated::SimulatedDisks;
-use crate::execute::SharedLedger;
 use crate::layout::DataDir;
-use crate::ledger::{Ledger, Removal};
+use crate::ledger::{Ledger, Removal, SharedLedger};
 use crate::plan::tests::{instance, stamp, volume};
 use crate::reconcile::{Observations, Reconciler};
 use crate::report::Observation;
@@ -91,6 +90,9 @@ impl Fixture {
             image_grace: Duration::from_secs(3600),
             ledger: ledger.clone(),
             networks: None,
+            gpus: Default::default(),
+            services: Default::default(),
+            uploads: Default::default(),
         };
         let (core, _, observations) = Reconciler::new(executor, Duration::from_secs(3600));
         Fixture { _temp: temp, core, ledger, hypervisor, observations, index: 1 }

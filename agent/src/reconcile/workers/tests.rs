@@ -1,5 +1,5 @@
 use super::*;
-use crate::execute::SharedLedger;
+use crate::ledger::SharedLedger;
 use crate::plan::tests::{INSTANCE, record, settled};
 use crate::reconcile::tests::{TIMEOUT, TestHost};
 

@@ -48,7 +48,7 @@ fn fixture() -> Fixture {
 impl Fixture {
     fn inventory(&self) -> Option<wire::Everything> {
         super::collect(ReportSources {
-            scope: &crate::reconcile::round_scope::RoundScope::Everything,
+            scope: &crate::report::scope::RoundScope::Everything,
             ledger: &self.ledger,
             world: &self.world,
             plans: &BTreeMap::new(),

@@ -3,8 +3,8 @@
 use crate::identity::tests::credentials;
 use crate::plan::tests::{INSTANCE, VOLUME};
 use crate::stop::{StopSender, StopSignal};
-use rempart_identity::peer::certificate;
-use rempart_identity::{Identity, accept};
+use rempart_mutual_tls::peer::certificate;
+use rempart_mutual_tls::{Identity, accept};
 use rempart_proto::agent::v1 as wire;
 use rempart_proto::agent::v1::fleet_server::{Fleet, FleetServer};
 use std::pin::Pin;

@@ -1,8 +1,9 @@
 //! Fingerprints by which a changed definition is noticed.
 
-use super::{DefinitionFacts, UefiImage};
+use super::DefinitionFacts;
 use crate::desired::VolumeLimits;
 use crate::disk::source::{DiskSource, RbdAccess};
+use crate::firmware::UefiImage;
 use crate::vm::{Acceleration, Firmware, Guest, GuestDisk, GuestGpu, GuestNic};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;

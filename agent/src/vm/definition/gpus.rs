@@ -2,7 +2,7 @@
 
 use super::attached::devices_of;
 use super::pci::{PciAddress, RootPort};
-use crate::gpus::PciFunction;
+use crate::vm::pci_function::PciFunction;
 use crate::vm::{Firmware, Guest};
 use serde::{Deserialize, Serialize};
 

@@ -174,7 +174,7 @@ pub(super) struct PciAddress {
 }
 
 impl PciAddress {
-    pub(super) fn on_host(at: &crate::gpus::PciFunction) -> Self {
+    pub(super) fn on_host(at: &crate::vm::pci_function::PciFunction) -> Self {
         let address = Self::new(at.bus.into(), at.slot.into(), at.function.into(), None);
         Self { kind: "", domain: format!("{:#06x}", at.domain), ..address }
     }

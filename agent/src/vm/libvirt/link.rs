@@ -2,10 +2,11 @@
 
 use super::events::{EventListener, Subscription};
 use super::failure::CallFailure;
+use crate::firmware;
 use crate::vm::definition::DefinitionFacts;
 use crate::vm::guest_hardware::{self, DomainCapabilities, GuestHardware};
 use crate::vm::virtualization::{self, HostFacts};
-use crate::vm::{Acceleration, HypervisorSurvey, firmware};
+use crate::vm::{Acceleration, HypervisorSurvey};
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 use virt::connect::Connect;

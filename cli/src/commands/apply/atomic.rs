@@ -9,8 +9,7 @@ use serde_json::json;
 
 use super::write::report;
 use super::{DesiredResource, Document};
-use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::preflight::NOTHING_CHANGED;
+use crate::plumbing::failure::{Exit, Failure, NOTHING_CHANGED, Result};
 use crate::plumbing::session::Session;
 use crate::plumbing::workflow::warn;
 
@@ -85,17 +84,16 @@ pub(super) async fn write(
 fn batch(wanted: &[DesiredResource], create_only: bool) -> Batch {
     let write = |one: &DesiredResource| {
         let info = one.urn.kind().info();
-        let mut write = BatchWrite::default();
-        write.path =
-            format!("/providers/{}/{}", info.kept_under.unwrap_or(info.provider).id(), one.urn.path());
-        write.body = Some(one.body.clone());
-        write.if_unmodified_since = one.version.filter(|_| !create_only);
-        write.create_only = create_only;
-        write
+        BatchWrite {
+            path: format!("/providers/{}/{}", info.kept_under.unwrap_or(info.provider).id(), one.urn.path()),
+            body: Some(one.body.clone()),
+            if_unmodified_since: one.version.filter(|_| !create_only),
+            create_only,
+            ..BatchWrite::default()
+        }
     };
-    let mut batch = Batch::default();
-    batch.writes = wanted.iter().map(write).collect();
-    batch
+
+    Batch { writes: wanted.iter().map(write).collect() }
 }
 
 /// Converts the error of a batch into a failure that names the refused document.

@@ -5,7 +5,7 @@ use serde_json::Value;
 use serde_saphyr::Error;
 
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::screen::sanitise;
+use crate::plumbing::untrusted::sanitise;
 
 /// Returns all resources in `text`, flattening multiple documents, lists, and API list pages. `name` identifies the text in error
 /// messages.

@@ -7,11 +7,11 @@ use rempart_api::{Problem, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use super::DesiredResource;
-use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::output;
-use crate::plumbing::preflight::{self, NOTHING_CHANGED};
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::failure::{Exit, Failure, NOTHING_CHANGED, Result};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
+use crate::plumbing::{output, preflight};
 
 /// Prints the changes. `problems` has the server's verdict on each resource.
 pub(super) async fn run(

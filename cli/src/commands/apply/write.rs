@@ -8,12 +8,12 @@ use rempart_api::workflow::{NETWORK_OWNER_ANNOTATION, OWNER_ANNOTATION};
 use rempart_api::{Kind, ResourceView, Urn, settings};
 use serde_json::{Value, json};
 
-use super::DesiredResource;
-use crate::commands::backup_schedule;
+use super::{DesiredResource, retention};
 use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::output;
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
 
 /// Writes one resource, and reports the result.
 pub(super) async fn write(
@@ -78,7 +78,7 @@ pub(super) async fn prepare(
     }
     wanted.body = settings::keeping_omitted(&wanted.body);
     if kind == Kind::BackupSchedule && wanted.existing.is_some() {
-        backup_schedule::list_released(session, &wanted.urn, &wanted.body).await?;
+        retention::list_released(session, &wanted.urn, &wanted.body).await?;
     }
     Ok(())
 }

@@ -9,8 +9,8 @@ use serde_json::json;
 
 use super::replay::{Findings, Replay};
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
 use crate::plumbing::{input, output};
 
 const MAX_FILE_BYTES: u64 = 64 << 20;

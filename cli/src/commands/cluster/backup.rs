@@ -12,8 +12,8 @@ use tempfile::NamedTempFile;
 
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output;
-use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
 
 /// Maximum number of hosts, and of conflicts, that are listed.
 const MAX_LISTED: usize = 20;

@@ -10,8 +10,8 @@ use super::POLL_INTERVAL;
 use super::backup::{create_private, persist};
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output;
-use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
 
 /// Writes the kit to the file `to`, or to standard output.
 pub(super) async fn fetch_kit(session: &Session<'_>, to: &Path) -> Result<()> {

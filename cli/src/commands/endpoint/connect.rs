@@ -10,8 +10,9 @@ use tokio::task::JoinSet;
 
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name, referred};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::{Session, referred};
+use crate::plumbing::untrusted::sanitise;
 
 /// Arguments of `endpoint connect`.
 #[derive(Debug, clap::Args)]

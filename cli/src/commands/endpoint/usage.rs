@@ -3,8 +3,8 @@
 use rempart_api::Kind;
 
 use crate::plumbing::failure::Result;
-use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
 use crate::plumbing::{output, table};
 
 pub(super) async fn show(session: &Session<'_>, name: &str) -> Result<()> {

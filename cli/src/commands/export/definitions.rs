@@ -12,9 +12,9 @@ use serde_json::{Map, Value, json};
 use super::manifest::Manifest;
 use crate::commands::apply;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::kinds::plural;
+use crate::plumbing::kinds::{full_name, plural};
 use crate::plumbing::output::yaml_text;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::session::Session;
 
 /// Returns the resources of a workspace in creation order, except for the parts of managed services.
 pub(super) async fn of_workspace(

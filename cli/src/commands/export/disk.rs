@@ -8,6 +8,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -19,8 +20,9 @@ use rempart_api::client::ClientError;
 use sha2::{Digest as _, Sha256};
 
 use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::quantity::bytes;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::session::Session;
 
 /// The directory of unfinished downloads. It is separate, so that finding one does not list all disks.
 const PARTS: &str = ".parts";
@@ -187,7 +189,7 @@ impl PartialDownload {
         }
         fs::create_dir_all(to.with_file_name(PARTS))?;
         let path = to.with_file_name(PARTS).join(format!("{}.{tag}.part", name(to)));
-        let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
+        let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
         Ok(PartialDownload { path, file, tag, length: 0, hash: Sha256::new() })
     }
 }

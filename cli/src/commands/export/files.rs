@@ -10,8 +10,8 @@ use super::tpm::has_tpm;
 use super::{Exporter, Resources, create_directory, definitions, disk};
 use crate::commands::image::sha256;
 use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::quantity::{bytes, now_ms};
-use crate::plumbing::session::full_name;
 
 /// The qcow2 magic number. The server rejects raw files that start with it.
 const QCOW2: &[u8] = b"QFI\xfb";

@@ -14,7 +14,7 @@ use rempart_api::{ResourceView, Urn};
 use super::Exporter;
 use super::manifest::Nic;
 use crate::plumbing::failure::Result;
-use crate::plumbing::session::full_name;
+use crate::plumbing::kinds::full_name;
 
 /// Upper bound of a UEFI variable store.
 const MAX_STORE_BYTES: u64 = 4 << 20;

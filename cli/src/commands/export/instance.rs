@@ -12,8 +12,8 @@ use super::libvirt::{VirtualHardware, domain};
 use super::manifest::ExportedInstance;
 use super::{Exporter, Resources, referred};
 use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::quantity::now_ms;
-use crate::plumbing::session::full_name;
 
 /// Volume annotation that records the firmware when no source image provides it.
 pub(crate) const BOOT: &str = "rempart.boot";

@@ -9,6 +9,7 @@ use rempart_api::{ResourceView, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::keyed::{Keyed, KeyedList};
+use crate::plumbing::atomic_file;
 use crate::plumbing::failure::{Failure, Result};
 
 /// File name of the manifest.
@@ -232,9 +233,7 @@ impl Manifest {
     /// Replaces the directory's manifest atomically.
     pub(crate) fn write(&self, directory: &Path) -> Result<()> {
         let text = serde_json::to_vec_pretty(self).map_err(|error| Failure::failed(error.to_string()))?;
-        let (path, new) = (directory.join(FILE), directory.join(".manifest.new"));
-        let written = fs::write(&new, text).and_then(|()| fs::rename(&new, &path));
-        written.map_err(|error| Failure::file("write", &path, &error))
+        atomic_file::replace(&directory.join(FILE), &text)
     }
 
     /// Returns the exported disk of a volume.

@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::Exporter;
 use super::manifest::MissingItem;
 use crate::plumbing::failure::Result;
-use crate::plumbing::session::full_name;
+use crate::plumbing::kinds::full_name;
 
 /// The pause after a checkpoint, as a multiple of its duration.
 const PAUSE_PER_CHECKPOINT: u32 = 20;

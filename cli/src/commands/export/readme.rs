@@ -23,8 +23,8 @@ pub(super) fn summary(manifest: &Manifest, directory: &Path) -> String {
     for missing in manifest.missing.iter() {
         text.push_str(&format!(
             "- {}: {}\n",
-            crate::plumbing::screen::sanitise(&missing.what),
-            crate::plumbing::screen::sanitise(&missing.why)
+            crate::plumbing::untrusted::sanitise(&missing.what),
+            crate::plumbing::untrusted::sanitise(&missing.why)
         ));
     }
     text

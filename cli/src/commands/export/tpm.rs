@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 use super::manifest::{Disk, Manifest, TpmFiles};
 use super::{Exporter, Resources};
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::session::full_name;
+use crate::plumbing::kinds::full_name;
 
 pub(super) fn has_tpm(volume: &Urn, resources: &Resources<'_>) -> bool {
     resources.get(volume).and_then(|view| view.status.as_ref()).is_some_and(|status| status["tpm"] == true)

@@ -14,13 +14,12 @@ use sha2::{Digest as _, Sha256};
 
 use super::manifest::Disk;
 use super::{Exporter, Resources, disk, tpm};
-use crate::args::WaitOptions;
 use crate::commands::image::sha256;
 use crate::commands::resources::request_deletion;
 use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::quantity::bytes;
-use crate::plumbing::session::full_name;
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 
 /// Maximum wait for the previous instance's snapshot to be deleted before the next one is taken.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(10 * 60);

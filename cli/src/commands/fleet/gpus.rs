@@ -7,9 +7,10 @@ use serde::Serialize;
 
 use crate::plumbing::failure::Result;
 use crate::plumbing::output;
-use crate::plumbing::screen::{Tone, sanitise};
+use crate::plumbing::screen::Tone;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
+use crate::plumbing::untrusted::sanitise;
 
 /// A host that has GPUs, or instances that need some.
 #[derive(Debug, Serialize)]

@@ -6,9 +6,9 @@ use rempart_api::fleet::{Placement, PlacementQuery, Placements};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output;
 use crate::plumbing::quantity::{age, mebibytes, now_ms};
-use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
+use crate::plumbing::untrusted::sanitise;
 
 /// Arguments of `fleet instances`.
 #[derive(Debug, clap::Args)]

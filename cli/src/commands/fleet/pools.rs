@@ -5,9 +5,9 @@ use rempart_api::fleet::{CephState, PoolStatus};
 use crate::plumbing::failure::Result;
 use crate::plumbing::output;
 use crate::plumbing::quantity::mebibytes;
-use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
+use crate::plumbing::untrusted::sanitise;
 
 pub(super) async fn list(session: &Session<'_>) -> Result<()> {
     let pools = session

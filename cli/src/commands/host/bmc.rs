@@ -7,14 +7,14 @@ use rempart_api::Kind;
 use serde_json::{Value, json};
 
 use super::status_of;
-use crate::args::{Consent, WaitOptions};
 use crate::commands::change::modify_if_different;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::input;
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::terminal::{confirm, prompt_secret};
-use crate::plumbing::{argument, output, wait};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
+use crate::plumbing::terminal::{Consent, confirm, prompt_secret};
+use crate::plumbing::untrusted::sanitise;
+use crate::plumbing::wait::WaitOptions;
+use crate::plumbing::{argument, input, output, wait};
 
 const FIELDS: [&str; 4] = ["bmcUrl", "bmcUsername", "bmcPassword", "bmcCertificateSha256"];
 

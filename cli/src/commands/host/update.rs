@@ -12,11 +12,11 @@ use serde_json::json;
 
 use super::drain::{self, FallbackOption};
 use super::status_of;
-use crate::args::Consent;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::terminal::confirm;
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
+use crate::plumbing::terminal::{Consent, confirm};
+use crate::plumbing::untrusted::sanitise;
 use crate::plumbing::{argument, output, wait};
 
 /// The placeholder for the host's name in the operator's command.

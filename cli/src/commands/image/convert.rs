@@ -19,7 +19,8 @@ use super::file::{FileFormat, temporary_file};
 use super::segment::Segment;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::quantity::bytes;
-use crate::plumbing::screen::{Screen, sanitise};
+use crate::plumbing::screen::Screen;
+use crate::plumbing::untrusted::sanitise;
 
 const PROGRAM: &str = "qemu-img";
 

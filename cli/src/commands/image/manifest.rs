@@ -12,7 +12,8 @@ use super::segment::Segment;
 use super::unpack::open_segments;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::input;
-use crate::plumbing::screen::{Screen, sanitise};
+use crate::plumbing::screen::Screen;
+use crate::plumbing::untrusted::sanitise;
 
 /// The digests of an appliance's files; empty if it has no manifest.
 #[derive(Debug, Default)]

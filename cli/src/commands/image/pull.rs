@@ -12,11 +12,12 @@ use serde_json::{Value, json};
 
 use super::file::FileFormat;
 use super::{Arch, Boot, Initializer, check_type, mark_as_iso, word};
-use crate::args::WaitOptions;
 use crate::commands::change::{modify, modify_if_different};
 use crate::commands::ssh::login;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
+use crate::plumbing::wait::WaitOptions;
 use crate::plumbing::{argument, output, table, wait};
 
 /// Arguments of `image pull`.

@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use super::images::PlannedImage;
 use crate::plumbing::failure::Result;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
 
 /// The effect of an import on an instance's CD.
 pub(super) enum ImportedCd {

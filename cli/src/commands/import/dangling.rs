@@ -11,7 +11,8 @@ use serde_json::Value;
 
 use crate::commands::export::named_instance;
 use crate::plumbing::failure::Result;
-use crate::plumbing::session::{Session, full_name, referred};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::{Session, referred};
 
 /// Removes the references whose targets are neither defined nor present. Returns a note for each target.
 pub(super) async fn remove(

@@ -14,14 +14,14 @@ use super::{
     Import, UNFINISHED, cd, check_file, check_owned, dangling, firewalls, identity, images, is_unfinished,
     mark_as_imported, preflight, print_line, routes, set_entry, tenant, within,
 };
-use crate::commands::apply;
 use crate::commands::export::manifest::{Disk, Manifest, TENANT_FILE};
 use crate::commands::image::SourceFile;
-use crate::commands::launch;
+use crate::commands::{apply, launch};
 use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::quantity::bytes;
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
 
 const IF_CHANGED: &str = "If a guest was started from it, import its domain (machines/NAME.xml) to keep the changes; otherwise \
     copy the file again";

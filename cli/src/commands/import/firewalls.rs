@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use crate::commands::export::document;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::session::{full_name, referred};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::referred;
 
 /// The kinds that decide which traffic passes, each with the spec fields that refer to it.
 const FILTERS: [(Kind, &[&str]); 3] = [

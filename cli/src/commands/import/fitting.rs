@@ -7,8 +7,10 @@ use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use crate::commands::export::manifest::StorageClass;
+use crate::plumbing::catalogue::is_same_sku;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
 
 /// The SKUs and zones of the target cloud.
 pub(super) struct TargetCatalog {
@@ -181,10 +183,4 @@ fn sku_name(body: &Value) -> Option<&str> {
 
 fn default_name(kind: Kind, skus: &[ResourceView]) -> Option<&str> {
     rempart_api::sku::default_of(kind, skus).map(|sku| sku.metadata.name.as_str())
-}
-
-/// Compares SKU names as the server does, ignoring case and the prefix `seca.`.
-pub(crate) fn is_same_sku(one: &str, other: &str) -> bool {
-    let [one, other] = [one, other].map(str::to_lowercase);
-    one.trim_start_matches("seca.") == other.trim_start_matches("seca.")
 }

@@ -12,9 +12,10 @@ use rempart_foreign_vm::Guest;
 use super::fitting::TargetCatalog;
 use super::{Import, SOURCE_ANNOTATION, mark_as_imported, preflight, print_line};
 use crate::commands::image::check_not_in_use;
-use crate::commands::launch;
+use crate::plumbing::catalogue::storage_sku;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::session::{Session, full_name, referred};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::{Session, referred};
 use instance::PlannedInstance;
 pub(super) use options::GuestOptions;
 use source::Source;
@@ -225,13 +226,13 @@ impl<'a> Context<'a> {
             source,
             options,
             catalog: TargetCatalog::fetch(session).await?,
-            volume_sku: launch::storage_sku(session, options.volume_sku.as_deref()).await?,
+            volume_sku: storage_sku(session, options.volume_sku.as_deref()).await?,
             offers: network::offers(session).await?,
         })
     }
 
     /// Prints a line of the plan. It may contain any text from the source.
     fn print(&self, line: &str) -> Result<()> {
-        print_line(self.session, &crate::plumbing::screen::sanitise(line))
+        print_line(self.session, &crate::plumbing::untrusted::sanitise(line))
     }
 }

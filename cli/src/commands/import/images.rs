@@ -5,15 +5,15 @@ use serde_json::{Value, json};
 
 use super::volume::{self, VolumeContent};
 use super::{Import, check_file, preflight, print_line};
-use crate::args::WaitOptions;
 use crate::commands::export::manifest::{FILE, Image};
 use crate::commands::image::SourceFile;
-use crate::commands::launch::storage_sku;
+use crate::plumbing::catalogue::storage_sku;
 use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::quantity::bytes;
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 
 /// An image of the export.
 pub(super) struct PlannedImage {

@@ -10,11 +10,11 @@ use rempart_api::tenancy::Countable;
 use rempart_api::{Kind, Problem, ProblemType, Urn};
 use serde_json::{Value, json};
 
-use crate::commands::apply;
-use crate::commands::usage;
+use crate::commands::{apply, usage};
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
 
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,8 @@ use serde_json::Value;
 use super::dangling::exists;
 use super::steps::{Action, Step};
 use crate::plumbing::failure::Result;
-use crate::plumbing::session::{Session, full_name, referred};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::{Session, referred};
 
 /// Returns a note for each route in `steps` whose target will not forward packets when the import ends.
 pub(super) async fn pending(session: &Session<'_>, steps: &[Step]) -> Result<Vec<String>> {

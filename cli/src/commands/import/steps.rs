@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use super::unfinished;
 use super::volume::{self, VolumeContent};
 use crate::plumbing::failure::{Exit, Result};
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
 
 /// One write of an import.
 pub(super) struct Step {

@@ -21,8 +21,9 @@ use rempart_block_stream::BLOCK_BYTES;
 use tokio::sync::mpsc;
 
 use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::quantity::bytes;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::session::Session;
 use crate::plumbing::wait;
 pub(super) use writer::BlockWriter;
 use writer::{Part, Progress};

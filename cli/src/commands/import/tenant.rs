@@ -10,8 +10,9 @@ use super::{Import, print_line};
 use crate::commands::apply;
 use crate::commands::export::manifest::TENANT_FILE;
 use crate::plumbing::failure::Result;
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
 
 /// Prints the plan. Returns the resources that exist or will be created, the latter with their bodies.
 pub(super) async fn plan(session: &Session<'_>, import: &Import) -> Result<Vec<(Urn, Option<Value>)>> {

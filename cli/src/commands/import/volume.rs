@@ -7,13 +7,13 @@ use rempart_api::portability::FIRMWARE;
 use serde_json::{Value, json};
 
 use super::{check_owned, is_unfinished, mark_as_imported, set_entry, unfinished};
-use crate::args::WaitOptions;
 use crate::commands::export::BOOT;
 use crate::commands::image::{self, DiskFile};
 use crate::commands::resources::request_deletion;
 use crate::plumbing::failure::Result;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 
 /// A disk file that is ready for upload.
 pub(super) struct VolumeContent {

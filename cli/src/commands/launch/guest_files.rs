@@ -51,9 +51,3 @@ impl GuestFiles {
         Ok(files)
     }
 }
-
-/// Returns the failure for an `--ssh-key` that is neither a file nor a stored key.
-pub(crate) fn missing_ssh_key(name: &str) -> Failure {
-    Failure::usage(format!("--ssh-key {name} not found: it is neither a file nor a stored SSH key"))
-        .next("Check the path, or list the stored keys: rempart list ssh-keys")
-}

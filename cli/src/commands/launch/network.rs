@@ -38,12 +38,13 @@ impl NetworkOptions {
             return Err(Failure::usage("--network and --no-network are mutually exclusive"));
         }
         let group_name = |group: &String| name_beside(session, instance, Kind::SecurityGroup, group);
-        let mut options = workflow::NetworkOptions::default();
-        options.none = self.no_network;
-        options.name = session.settings.network.clone();
-        options.security_groups = self.security_groups.iter().map(group_name).collect::<Result<_>>()?;
-        options.public_ip = self.public_ip;
-        options.addresses = self.addresses.iter().map(IpAddr::to_string).collect();
+        let options = workflow::NetworkOptions {
+            none: self.no_network,
+            name: session.settings.network.clone(),
+            security_groups: self.security_groups.iter().map(group_name).collect::<Result<_>>()?,
+            public_ip: self.public_ip,
+            addresses: self.addresses.iter().map(IpAddr::to_string).collect(),
+        };
         Ok(options)
     }
 }

@@ -8,7 +8,7 @@ use rempart_api::ssh_key::{NotPublicKey, check_public_keys, public_keys};
 
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::input;
-use crate::plumbing::screen::sanitise;
+use crate::plumbing::untrusted::sanitise;
 
 /// Maximum size of a key file.
 const MAX_FILE_BYTES: u64 = 1 << 20;

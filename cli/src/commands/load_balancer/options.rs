@@ -186,15 +186,17 @@ pub(super) fn port(text: &str) -> Parsed<u32> {
 fn port_mapping(text: &str) -> Parsed<PortMapping> {
     let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     let (own, target) = ports.split_once(':').map_or((ports, None), |(own, target)| (own, Some(target)));
-    let mut mapping = PortMapping::default();
-    (mapping.port, mapping.target_port) = (port(own)?, target.map(port).transpose()?);
-    mapping.protocol = match protocol.to_ascii_lowercase().as_str() {
-        "tcp" => PortMode::Tcp,
-        "udp" => PortMode::Udp,
-        "both" | "tcp+udp" => PortMode::Both,
-        "http" => PortMode::Http,
-        "https" => PortMode::Https,
-        _ => return Err("the protocol must be tcp, udp, both, http or https, as in 53/udp".to_owned()),
+    let mapping = PortMapping {
+        port: port(own)?,
+        target_port: target.map(port).transpose()?,
+        protocol: match protocol.to_ascii_lowercase().as_str() {
+            "tcp" => PortMode::Tcp,
+            "udp" => PortMode::Udp,
+            "both" | "tcp+udp" => PortMode::Both,
+            "http" => PortMode::Http,
+            "https" => PortMode::Https,
+            _ => return Err("the protocol must be tcp, udp, both, http or https, as in 53/udp".to_owned()),
+        },
     };
     Ok(mapping)
 }

@@ -12,7 +12,8 @@ use rempart_mcp::workflow::warnings;
 use super::queries::kind;
 use crate::commands::apply;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
 
 #[derive(Debug, Default)]
 pub(super) struct Plans(Mutex<HashMap<String, (Instant, Plan)>>);

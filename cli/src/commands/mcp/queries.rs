@@ -6,10 +6,10 @@ use rempart_mcp::{LOG_BYTES, ListArgs, LogsArgs, MAX_LISTED, ResourceArgs, Trace
 
 use crate::commands::{console, net, resources};
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::kinds;
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::quantity::now_ms;
-use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::{addresses, output};
+use crate::plumbing::session::Session;
+use crate::plumbing::{addresses, kinds, output};
 
 pub(super) fn kind(word: &str) -> Result<Kind> {
     kinds::parse(word).ok_or_else(|| {

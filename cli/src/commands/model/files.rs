@@ -8,7 +8,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::input::check_local_path;
-use crate::plumbing::screen::sanitise;
+use crate::plumbing::untrusted::sanitise;
 
 type Reader = Box<dyn AsyncRead + Send + Unpin>;
 

@@ -50,11 +50,12 @@ fn switch() -> impl TypedValueParser<Value = bool> {
 }
 
 pub(super) async fn run(session: &Session<'_>, args: &Policy) -> Result<()> {
-    let mut change = NetworkPolicyChange::default();
-    change.host_uplink = args.host_uplink;
-    change.close_servers = args.close_servers;
-    change.block_smtp = args.block_smtp;
-    change.underlay_mtu = args.underlay_mtu;
+    let change = NetworkPolicyChange {
+        host_uplink: args.host_uplink,
+        close_servers: args.close_servers,
+        block_smtp: args.block_smtp,
+        underlay_mtu: args.underlay_mtu,
+    };
     let is_change = change != NetworkPolicyChange::default();
     if is_change {
         let changed = session.client.change_network_policy(&change).await;

@@ -12,7 +12,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::plumbing::argument::Parsed;
-use crate::plumbing::screen::sanitise;
+use crate::plumbing::untrusted::sanitise;
 
 const PROTOCOLS: [(&str, Option<Protocol>); 5] = [
     ("tcp", Some(Protocol::Tcp)),

@@ -8,13 +8,13 @@ use rempart_api::{Kind, Reference, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use super::{show, volumes};
-use crate::args::WaitOptions;
 use crate::commands::resources::request_deletion;
 use crate::commands::ssh::login;
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::session::{Session, full_name, referred};
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::{Session, referred};
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 
 /// Arguments of `snapshot image`.
 #[derive(Debug, clap::Args)]

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::audit::tree::TreeStatus;
 use rempart_api::cluster::{CertificateUse, ConnectionPurpose, ReplicaReport};
-use rempart_dependence::Language;
-use rempart_dependence::facts::Text;
+use rempart_dependence_report::Language;
+use rempart_dependence_report::facts::Text;
 use serde::Deserialize;
 
 use super::components::SoftwareComponent;

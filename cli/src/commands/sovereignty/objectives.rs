@@ -1,6 +1,6 @@
 //! The framework's objectives with their questions (`objectives.toml`), answered as far as the installation can.
 
-use rempart_dependence::facts::Text;
+use rempart_dependence_report::facts::Text;
 use serde::Deserialize;
 
 use super::answers::{InstallationQuery, answer};

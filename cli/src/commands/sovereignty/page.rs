@@ -1,7 +1,7 @@
 //! Renders the report as a printable page, with blanks for the answers that only people can attest.
 
-use rempart_dependence::Language;
-use rempart_dependence::page::html::{Html, document};
+use rempart_dependence_report::Language;
+use rempart_dependence_report::page::html::{Html, document};
 
 use super::{Objective, Report};
 

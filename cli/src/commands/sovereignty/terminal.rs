@@ -1,9 +1,10 @@
 //! The report for a terminal.
 
-use rempart_dependence::Language;
+use rempart_dependence_report::Language;
 
 use super::{Answer, Report};
-use crate::plumbing::screen::{Screen, Tone, sanitise};
+use crate::plumbing::screen::{Screen, Tone};
+use crate::plumbing::untrusted::sanitise;
 
 pub(super) fn render(screen: &Screen, report: &Report, language: Language) -> String {
     let tr = |english: &'static str, french: &'static str| language.choose(english, french);

@@ -17,7 +17,8 @@ use rempart_api::{ResourceView, Urn};
 
 use crate::plumbing::config::write_private;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
 
 const BEGIN: &str = "-----BEGIN SSH HOST KEY KEYS-----";
 const END: &str = "-----END SSH HOST KEY KEYS-----";

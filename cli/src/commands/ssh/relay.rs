@@ -10,7 +10,8 @@ use rempart_api::console::{CloseCode, ConsoleEnd, ConsoleKind};
 
 use crate::commands::console::{InputEvent, spawn_stdin_reader, write_stdout};
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
 
 /// Timeout for the SSH server of a running guest to respond.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(60);

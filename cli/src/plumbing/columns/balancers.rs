@@ -7,8 +7,9 @@ use rempart_api::load_balancer::{
     Frontend, HttpRoute, LoadBalancerSpec, LoadBalancerStatus, MemberState, MemberStatus,
 };
 
-use crate::plumbing::screen::{Screen, Tone, sanitise};
+use crate::plumbing::screen::{Screen, Tone};
 use crate::plumbing::table::{Cell, render};
+use crate::plumbing::untrusted::sanitise;
 
 fn read(view: &ResourceView) -> Option<(LoadBalancerSpec, LoadBalancerStatus)> {
     view.spec_as().ok().zip(view.status_as().ok())

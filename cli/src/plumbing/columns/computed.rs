@@ -9,10 +9,11 @@ use rempart_api::storage::{BANDWIDTH, ENCRYPTION, LIMITS, POOL};
 use rempart_api::{Kind, Urn, sku};
 
 use super::{Row, balancers, format_value, names, rules, state_cell, with_unit};
-use crate::commands::host::drain;
+use crate::plumbing::host_status::drain;
 use crate::plumbing::quantity::{bytes, mebibytes};
 use crate::plumbing::screen::Tone;
 use crate::plumbing::table::Cell;
+use crate::plumbing::wording::migration_mode;
 
 pub(super) fn cell(kind: Kind, heading: &str, row: &Row<'_>) -> Option<Cell> {
     let word_if = |is_set: bool, word: &str| Cell::from(if is_set { word } else { "" });
@@ -68,9 +69,7 @@ pub(super) fn cell(kind: Kind, heading: &str, row: &Row<'_>) -> Option<Cell> {
         (Kind::Migration, "RESOURCE") => {
             subject(row, |urn| [urn.tenant(), urn.workspace(), urn.name()].join("/"))
         }
-        (Kind::Migration, "MODE") => {
-            row.status("/live").as_bool().map_or("", crate::commands::migration::mode).into()
-        }
+        (Kind::Migration, "MODE") => row.status("/live").as_bool().map_or("", migration_mode).into(),
         (Kind::Migration, "OUTCOME") => match format_value(row.status("/outcome")) {
             moved if moved == "succeeded" && row.status("/failure").is_string() => "guest-left-off".into(),
             outcome => state_cell(outcome),

@@ -29,8 +29,8 @@ fn saved_config_round_trips_and_is_private() {
 fn save_preserves_a_symlink() {
     let dir = tempfile::tempdir().unwrap();
     let (real, link) = (dir.path().join("real"), dir.path().join("link"));
-    sample().save(&real).unwrap();
-    std::os::unix::fs::symlink(&real, &link).unwrap();
+    std::os::unix::fs::symlink("real", &link).unwrap();
+    sample().save(&link).unwrap();
     Config::default().save(&link).unwrap();
     assert!(fs::symlink_metadata(&link).unwrap().is_symlink());
     assert_eq!(Config::load(&real).unwrap(), Config::default());

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::plumbing::credential::check_token;
+use crate::plumbing::kinds::full_name;
 
 fn config() -> Config {
     let context = |server: &str, token: Option<&str>| Context {

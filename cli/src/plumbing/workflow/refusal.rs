@@ -4,10 +4,9 @@ use rempart_api::client::ClientError;
 use rempart_api::workflow::Workflow;
 use rempart_api::{ErrorCode, Kind, Problem, Urn};
 
-use crate::commands::launch::{missing_ssh_key, missing_workspace, not_in_catalogue};
-use crate::plumbing::failure::{Exit, Failure};
+use crate::plumbing::failure::{Exit, Failure, NOTHING_CHANGED};
 use crate::plumbing::kinds::word;
-use crate::plumbing::preflight::NOTHING_CHANGED;
+use crate::plumbing::missing::{missing_ssh_key, missing_workspace, not_in_catalogue};
 use crate::plumbing::session::Session;
 use crate::plumbing::wording::{with_endpoint_options, with_full_names, with_network_options};
 
@@ -60,12 +59,7 @@ pub(super) async fn explain(
                 urn.name()
             ))
         }
-        _ => {
-            // The server names the resource whose field is at fault, even if that is the workflow's subject.
-            let subject = with_full_names(&format!("{urn}: "));
-            let failure = explain_option(workflow, problem, failure.next(unchanged));
-            Failure { text: failure.text.replacen(&subject.repeat(2), &subject, 1), ..failure }
-        }
+        _ => explain_option(workflow, problem, failure.next(unchanged)),
     }
 }
 

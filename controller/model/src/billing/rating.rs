@@ -97,15 +97,21 @@ impl Rater {
         let unit = if tally.item.is_storage { month << 30 } else { month };
         let billionths = (tally.quantity * BILLION + unit / 2) / unit;
         let urn = &record.urn;
-        let mut line = StatementLine::default();
-        line.id = format!("{}-{}-{number}", self.month, record.uid);
-        (line.tenant, line.tenant_uid) = (urn.tenant().to_owned(), record.tenant_uid);
-        (line.workspace, line.name, line.uid) =
-            (urn.workspace().to_owned(), urn.name().to_owned(), record.uid);
-        line.part_of = record.part_of.as_ref().map(|owner| owner.name().to_owned());
-        (line.item, line.variant) = (tally.item.name.to_owned(), tally.variant);
-        (line.from, line.to) = (tally.from, tally.to);
-        line.quantity = format!("{}.{:09}", billionths / BILLION, billionths % BILLION);
+        let mut line = StatementLine {
+            id: format!("{}-{}-{number}", self.month, record.uid),
+            tenant: urn.tenant().to_owned(),
+            tenant_uid: record.tenant_uid,
+            workspace: urn.workspace().to_owned(),
+            name: urn.name().to_owned(),
+            uid: record.uid,
+            part_of: record.part_of.as_ref().map(|owner| owner.name().to_owned()),
+            item: tally.item.name.to_owned(),
+            variant: tally.variant,
+            from: tally.from,
+            to: tally.to,
+            quantity: format!("{}.{:09}", billionths / BILLION, billionths % BILLION),
+            ..StatementLine::default()
+        };
         tally.item.unit().clone_into(&mut line.unit);
         if let Some(Price { monthly, currency }) = tally.price {
             (line.unit_price, line.currency) = (Some(monthly), Some(currency));

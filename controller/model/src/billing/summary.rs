@@ -2,53 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rempart_api::billing::{Amount, Cost, CostGroup, MAX_GROUPS, Statement, StatementLine};
+use rempart_api::billing::{Amount, Cost, CostGroup, Grouping, MAX_GROUPS, Statement, StatementLine};
 
 use super::rating::Rater;
 use super::tariff::Tariff;
 use crate::core::tx::metering::UsageRecord;
-
-/// The property by which a statement groups its costs.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Grouping {
-    /// The workspace's name.
-    Workspace,
-    /// The same as `TENANT/WORKSPACE`.
-    TenantAndWorkspace,
-    /// The tenant's name.
-    Tenant,
-    /// The item.
-    Item,
-    /// The value of the label with this key.
-    Label(String),
-}
-
-impl Grouping {
-    /// Parses `workspace`, `tenant`, `item` or `label:KEY`.
-    pub fn parse(text: &str) -> Option<Grouping> {
-        match text {
-            "workspace" => Some(Grouping::Workspace),
-            "tenant" => Some(Grouping::Tenant),
-            "item" => Some(Grouping::Item),
-            _ => text
-                .strip_prefix("label:")
-                .filter(|key| !key.is_empty())
-                .map(|key| Grouping::Label(key.to_owned())),
-        }
-    }
-
-    fn name_of(&self, line: &StatementLine) -> String {
-        match self {
-            Grouping::TenantAndWorkspace if !line.workspace.is_empty() => {
-                format!("{}/{}", line.tenant, line.workspace)
-            }
-            Grouping::Workspace | Grouping::TenantAndWorkspace => line.workspace.clone(),
-            Grouping::Tenant => line.tenant.clone(),
-            Grouping::Item => line.item.clone(),
-            Grouping::Label(key) => line.labels.get(key).cloned().unwrap_or_default(),
-        }
-    }
-}
 
 /// A statement that is being added up. Its memory does not grow with the number of records.
 pub struct Summary {

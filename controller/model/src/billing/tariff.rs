@@ -170,12 +170,14 @@ impl State {
         let mut prices = CurrentPrices::default();
         for (item, variant) in wanted {
             let Some((source, entry)) = tariff.entry_at(now, item, variant) else { continue };
-            let mut price = CurrentPrice::default();
-            (price.item, price.variant) = (item.to_owned(), variant.map(str::to_owned));
-            (price.monthly, price.currency) =
-                (entry.amount().unwrap_or_default(), source.list.currency.clone());
-            (price.price_list, price.names_variant) =
-                (source.name.clone(), source.name.is_some() && entry.variant.is_some());
+            let price = CurrentPrice {
+                item: item.to_owned(),
+                variant: variant.map(str::to_owned),
+                monthly: entry.amount().unwrap_or_default(),
+                currency: source.list.currency.clone(),
+                price_list: source.name.clone(),
+                names_variant: source.name.is_some() && entry.variant.is_some(),
+            };
             prices.items.push(price);
         }
         prices

@@ -1,5 +1,6 @@
 //! Tests prices, statements and the closing of months.
 
+use rempart_api::billing::Grouping;
 use rempart_api::billing::{MONTHLY_PRICE, Month, Statement, StatementLine, StatementState, Treatment};
 use rempart_api::{Kind, Timestamp, Urn};
 use serde_json::{Value, json};
@@ -7,7 +8,7 @@ use serde_json::{Value, json};
 use crate::core::command::{BillingCommand, Command};
 use crate::core::refusal::RefusalClass::{Conflict, Invalid};
 use crate::fixture::*;
-use crate::{Grouping, Outcome, Rater, Summary, Tariff, UsageRecord};
+use crate::{Outcome, Rater, Summary, Tariff, UsageRecord};
 
 mod budgets;
 mod random;

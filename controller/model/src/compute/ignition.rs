@@ -6,7 +6,6 @@ use rempart_api::workflow::UserData;
 use serde_json::Value;
 
 use crate::core::planner::Planner;
-use crate::core::planner::lookup::invalid;
 use crate::core::refusal::Refusal;
 
 /// Returns the profile `ignition` for user data that is meant for Ignition, even if it is invalid.
@@ -43,7 +42,7 @@ impl Planner<'_> {
                 error.column()
             ),
         };
-        Err(invalid("/userData", why))
+        Err(Refusal::invalid_at("/userData", why))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Rules for instances and their SKUs.
 
 use rempart_api::billing::{INSTANCE, MONTHLY_PRICE};
+use rempart_api::compute::MAX_NICS;
 use rempart_api::compute::{InstanceSkuSpec, InstanceSpec, PowerState};
 use rempart_api::rescue::RescueStatus;
 use rempart_api::tenancy::Countable;
@@ -53,7 +54,7 @@ impl SpecRules for InstanceSpec {
             );
         }
         let nics = self.additional_nic_refs.as_deref().unwrap_or_default();
-        if nics.len() > 16 {
+        if nics.len() > MAX_NICS {
             let why = message!("instance.too-many-nics", "must have at most 16 NICs; got {}", nics.len());
             faults.add("/spec/additionalNicRefs", why);
         }

@@ -33,27 +33,6 @@ macro_rules! message {
     (@argument $format:tt $value:tt) => { $crate::Message::from(format!($format, $value)) };
 }
 
-/// Defines an enum of causes, each with its [`Message`].
-macro_rules! causes {
-    ($(#[$doc:meta])* $visibility:vis enum $name:ident { $($cause:ident $(($($field:ident: $type:ty),+))? => $message:expr,)+ }) => {
-        $(#[$doc])*
-        #[derive(Debug)]
-        $visibility enum $name { $($cause $(($($type),+))?),+ }
-
-        impl $name {
-            $visibility fn message(&self) -> $crate::Message {
-                match self { $(Self::$cause $(($($field),+))? => $message),+ }
-            }
-        }
-
-        impl std::fmt::Display for $name {
-            fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                to.write_str(&self.message())
-            }
-        }
-    };
-}
-
 /// A text for users. It behaves like a string, but `format!` and conversions to `String` drop its id.
 #[derive(Clone)]
 pub struct Message(Content);

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::provider_networks::GrantedNetwork;
 use crate::core::cidr_block::CidrBlock;
 use crate::core::object::{InternetAccess, Object};
-use crate::core::planner::lookup::{inside, invalid, named, relative, workspace_of};
+use crate::core::planner::lookup::{inside, named, relative, workspace_of};
 use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::{Refusal, RefusalClass};
 
@@ -78,12 +78,12 @@ impl Plan<CreateNetwork, NetworkSpec> for Planner<'_> {
                     "create-network.bridged-block",
                     "does not apply to a provider network, which has its own blocks"
                 );
-                return Err(invalid("/cidr", why));
+                return Err(Refusal::invalid_at("/cidr", why));
             }
             Some(name) => match self.state().granted_network(name, network.tenant()) {
                 Some(provider) => NetworkLayout::bridged(network, provider),
                 None => {
-                    return Err(invalid(
+                    return Err(Refusal::invalid_at(
                         "/providerNetwork",
                         self.state().not_offered(name, network.tenant()),
                     ));
@@ -95,7 +95,7 @@ impl Plan<CreateNetwork, NetworkSpec> for Planner<'_> {
             let prefix = cidr.split_once('/').and_then(|(_, prefix)| prefix.parse::<u8>().ok());
             let prefix = prefix.filter(|prefix| *prefix <= 28);
             let prefix = prefix.ok_or_else(|| {
-                invalid(
+                Refusal::invalid_at(
                     "/cidr",
                     message!(
                         "create-network.invalid-block",
@@ -236,7 +236,7 @@ impl Planner<'_> {
     /// Returns the named security groups, or `default` if there are none. That one is created if necessary.
     pub(crate) fn security_groups(&mut self, instance: &Urn, names: &[String]) -> Result<Vec<Urn>, Refusal> {
         if names.len() > 16 {
-            return Err(invalid(
+            return Err(Refusal::invalid_at(
                 "/network/securityGroups",
                 message!("attach-nic.too-many-groups", "must have at most 16 items; got {}", names.len()),
             ));

@@ -38,8 +38,8 @@ pub(crate) fn rows(objects: &[Object]) -> [Object; 4] {
         |state| {
             let mut object =
                 objects.iter().find(|object| object.spec.kind() == Kind::BlockStorage).unwrap().clone();
-            let mut upload = VolumeUpload::default();
-            (upload.state, upload.checkpoint) = (state, (state != UploadState::Mismatch).then(checkpoint));
+            let upload =
+                VolumeUpload { state, checkpoint: (state != UploadState::Mismatch).then(checkpoint) };
             let Detail::Volume(volume) = &mut object.detail else { unreachable!() };
             volume.upload = Some(Box::new(upload));
             object

@@ -13,7 +13,7 @@ use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use rempart_identity::certificate::sha256_hex;
+use rempart_mutual_tls::certificate::sha256_hex;
 use serde::Serialize;
 
 /// Rotation size in bytes. At the maximum write rate a file takes an hour to fill.

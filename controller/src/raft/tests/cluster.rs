@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use rempart_identity::{Ca, Credentials, Identity, Key, accept, multiplex, peer, require_controller};
+use rempart_mutual_tls::{Ca, Credentials, Identity, Key, accept, multiplex, peer, require_controller};
 use tempfile::TempDir;
 use tokio::{
     net::{TcpListener, TcpSocket},

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use rempart_api::Timestamp;
-use rempart_identity::certificate::pem_block;
 use rempart_model::{Message, WRONG_INTERMEDIATE, check_certificate, is_root, message, normalise_pem};
+use rempart_mutual_tls::certificate::pem_block;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};

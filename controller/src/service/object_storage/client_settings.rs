@@ -30,9 +30,13 @@ impl S3Connection<'_> {
         }
         let if_private = |line: String| gateway.ca_certificate.as_ref().map(|_| line).unwrap_or_default();
 
-        let mut settings = ClientSettings::default();
-        settings.ca_certificate =
-            gateway.ca_certificate.as_deref().map(|pem| rempart_model::normalise_pem(pem) + "\n");
+        let mut settings = ClientSettings {
+            ca_certificate: gateway
+                .ca_certificate
+                .as_deref()
+                .map(|pem| rempart_model::normalise_pem(pem) + "\n"),
+            ..ClientSettings::default()
+        };
         // Since 2025, AWS's clients add checksums by default, in an encoding that older gateways reject or store with the object.
         settings.env = format!(
             "export AWS_ENDPOINT_URL_S3='{endpoint}'

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 /// Failure to set up or start the private Postgres. Each message names the object, location, cause and next step.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum EmbeddedError {
     /// No server binaries.
     #[error(

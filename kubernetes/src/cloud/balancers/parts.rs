@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use anyhow::{Context as _, bail, ensure};
 use ipnet::IpNet;
+use rempart_api::load_balancer::MAX_FRONTENDS;
 use rempart_api::load_balancer::{HealthCheck, LoadBalancerSpec};
 use rempart_api::network::{NicSpec, SecurityGroupSpec};
 use rempart_api::{Kind, check_name};
@@ -25,8 +26,6 @@ const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ran
 
 /// The port of every kubelet. A UDP port cannot be checked itself.
 const KUBELET_PORT: u32 = 10_250;
-/// The most frontends that a balancer can have.
-const MAX_PORTS: usize = 50;
 /// The most peers that one rule of a security group can have.
 const PEERS_PER_RULE: usize = 32;
 
@@ -66,7 +65,10 @@ pub(super) fn of_service(
     });
 
     let ports = items(service, "/spec/ports");
-    ensure!(ports.len() <= MAX_PORTS, "A load balancer has at most {MAX_PORTS} ports. Split the service.");
+    ensure!(
+        ports.len() <= MAX_FRONTENDS,
+        "A load balancer has at most {MAX_FRONTENDS} ports. Split the service."
+    );
     let members: Vec<String> = members.iter().map(|name| format!("nics/{name}")).collect();
     let frontends = ports.iter().map(|port| frontend(service, port, &members));
     let mut balancer = json!({ "nicRef": format!("nics/{name}"), "frontends": frontends.collect::<anyhow::Result<Vec<_>>>()? });

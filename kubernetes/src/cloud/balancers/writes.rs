@@ -114,10 +114,14 @@ impl ReconcileRound<'_> {
     }
 
     fn batch_write(&self, kind: Kind, name: &str) -> BatchWrite {
-        let mut write = BatchWrite::default();
-        write.path =
-            format!("/providers/{}/{}", kind.info().provider.id(), self.workspace.urn(kind, name).path());
-        write
+        BatchWrite {
+            path: format!(
+                "/providers/{}/{}",
+                kind.info().provider.id(),
+                self.workspace.urn(kind, name).path()
+            ),
+            ..BatchWrite::default()
+        }
     }
 
     /// Applies writes, all or none, and returns whether it did.
@@ -129,8 +133,7 @@ impl ReconcileRound<'_> {
         if writes.is_empty() {
             return Ok(());
         }
-        let mut batch = Batch::default();
-        batch.writes = writes;
+        let batch = Batch { writes };
         for change in self.workspace.client.batch(&batch, &Mode::Run).await?.changes {
             tracing::info!(action = ?change.action, resource = %change.urn, "changed");
         }

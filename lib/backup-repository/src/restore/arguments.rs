@@ -4,11 +4,11 @@ use std::fs;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use rempart_vault::Format;
-use rempart_vault::index::IndexHeader;
-use rempart_vault::key::{self, Identity};
-use rempart_vault::location::{Credentials, Location};
-use rempart_vault::restore::ListedBackup;
+use rempart_backup_repository::Format;
+use rempart_backup_repository::index::IndexHeader;
+use rempart_backup_repository::key::{self, Identity};
+use rempart_backup_repository::location::{Credentials, Location};
+use rempart_backup_repository::restore::ListedBackup;
 use uuid::Uuid;
 
 /// Restores volumes from backups using only the private key; no cluster is required.

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use quick_xml::Writer;
 use quick_xml::events::BytesText;
-use rempart_vault::Format;
-use rempart_vault::index::{IndexHeader, InstanceConfig};
+use rempart_backup_repository::Format;
+use rempart_backup_repository::index::{IndexHeader, InstanceConfig};
 use uuid::Uuid;
 
 type Xml = Writer<Vec<u8>>;

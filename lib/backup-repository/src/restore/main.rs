@@ -9,10 +9,10 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use rempart_vault::index::Index;
-use rempart_vault::key::Identity;
-use rempart_vault::restore::{ListedBackup, Listing, backups};
-use rempart_vault::{Archive, DiskImageWriter, Format, RepositoryError, Store};
+use rempart_backup_repository::index::Index;
+use rempart_backup_repository::key::Identity;
+use rempart_backup_repository::restore::{ListedBackup, Listing, backups};
+use rempart_backup_repository::{Archive, DiskImageWriter, Format, RepositoryError, Store};
 
 use arguments::{Arguments, Command, LocationArgs};
 

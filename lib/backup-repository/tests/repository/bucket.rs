@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
-use rempart_vault::location::Credentials;
+use rempart_backup_repository::location::Credentials;
 use s3s::auth::SimpleAuth;
 use s3s::service::S3ServiceBuilder;
 use tokio::net::TcpListener;
@@ -55,10 +55,10 @@ async fn bucket_behaves_like_a_directory() {
     assert!(repository.check(&[one.id, two.id.clone()]).await.unwrap().is_empty());
     assert_eq!(repository.collect(&retention(&[2], &[1])).await.unwrap(), GcOutcome::Files(1));
     assert!(restored(&store, &owner, &two.id).await.unwrap() == second);
-    let found = rempart_vault::restore::backups(&store).await.unwrap().backups;
+    let found = rempart_backup_repository::restore::backups(&store).await.unwrap().backups;
     assert_eq!(found.len(), 1);
     repository.collect(&retention(&[], &[2])).await.unwrap();
-    assert!(rempart_vault::restore::backups(&store).await.unwrap().backups.is_empty());
+    assert!(rempart_backup_repository::restore::backups(&store).await.unwrap().backups.is_empty());
     assert!(chunks(&dir.path().join("backups")).is_empty());
 }
 
@@ -88,7 +88,7 @@ async fn listed_for_a_tenant(endpoint: &str, allowed: &str) -> Result<usize, Str
     let location = Location::parse("s3://backups", Some(endpoint), None, Some(credentials)).unwrap();
     let store =
         Store::open_untrusted(&location, &[allowed.parse().unwrap()]).map_err(|error| error.to_string())?;
-    rempart_vault::restore::backups(&store)
+    rempart_backup_repository::restore::backups(&store)
         .await
         .map(|all| all.backups.len())
         .map_err(|error| error.to_string())

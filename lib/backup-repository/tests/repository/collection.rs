@@ -102,7 +102,7 @@ async fn unfinished_files_are_ignored_and_swept() {
     for path in indexes.chain(chunks(&root)).chain([root.join("v2/catalog.json")]) {
         std::fs::write(format!("{}.unfinished", path.display()), "cut").unwrap();
     }
-    let listing = rempart_vault::restore::backups(&store).await.unwrap();
+    let listing = rempart_backup_repository::restore::backups(&store).await.unwrap();
     assert_eq!((listing.backups.len(), listing.damaged.len()), (2, 0));
     repository.collect_format_1(&ids[0], &[], Duration::MAX).await.unwrap();
     assert!(restored(&store, &owner, &ids[1]).await.unwrap() == bytes, "the formats share nothing");

@@ -9,7 +9,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
-use rempart_vault::location::Credentials;
+use rempart_backup_repository::location::Credentials;
 use tokio::net::TcpListener;
 
 use super::*;

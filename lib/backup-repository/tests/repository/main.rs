@@ -18,10 +18,10 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use rempart_vault::index::IndexHeader;
-use rempart_vault::key::Identity;
-use rempart_vault::location::Location;
-use rempart_vault::{
+use rempart_backup_repository::index::IndexHeader;
+use rempart_backup_repository::key::Identity;
+use rempart_backup_repository::location::Location;
+use rempart_backup_repository::{
     Archive, BackupId, BackupOutcome, CHUNK_BYTES, DiskImageWriter, Format, GcOutcome, Generation, Lineage,
     Repository, Retention, SourceDisk, Store, seal,
 };

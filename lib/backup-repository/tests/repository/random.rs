@@ -105,7 +105,7 @@ async fn live(events: &[Event]) {
         }
     }
     let ids: Vec<_> = model.keys().map(|moment| BackupId::Generation(generation(*moment))).collect();
-    let found = rempart_vault::restore::backups(&store).await.unwrap().backups;
+    let found = rempart_backup_repository::restore::backups(&store).await.unwrap().backups;
     assert_eq!(ids, found.into_iter().map(|found| found.id).collect::<Vec<_>>());
     // Without the private key.
     let broken = repository.check(&ids).await.unwrap();

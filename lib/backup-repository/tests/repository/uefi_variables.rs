@@ -1,8 +1,8 @@
 //! A boot disk's UEFI variables are encrypted, deduplicated, verified, collected and restored like its other chunks. Its TPM
 //! state is in its index.
 
-use rempart_vault::index::InstanceConfig;
-use rempart_vault::{MAX_UEFI_VARIABLES_BYTES, RepositoryError};
+use rempart_backup_repository::index::InstanceConfig;
+use rempart_backup_repository::{MAX_UEFI_VARIABLES_BYTES, RepositoryError};
 
 use super::program::{run, text};
 use super::*;

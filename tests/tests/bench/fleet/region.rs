@@ -29,8 +29,7 @@ const IDLE_WINDOW: Duration = Duration::from_secs(60);
 pub(crate) async fn benchmark(replicas: usize, table: &mut Table) {
     let mut plane = ControlPlane::open(replicas).await;
     plane.fleet_flags = &["--services"];
-    let mut policy = NetworkPolicyChange::default();
-    policy.close_servers = Some(true);
+    let policy = NetworkPolicyChange { close_servers: Some(true), ..NetworkPolicyChange::default() };
     plane.operators[0].change_network_policy(&policy).await.expect("a policy");
     let target = json!({ "spec": { "place": "/srv/backups" } });
     plane.operators[0].put(&Urn::global(Kind::BackupTarget, "main"), &target).await.expect("a target");

@@ -8,7 +8,7 @@
 
 use super::RbdVolume;
 use crate::disk::DiskError;
-use rempart_vault::Generation;
+use rempart_backup_repository::Generation;
 use uuid::Uuid;
 
 const PREFIX: &str = "backup-";

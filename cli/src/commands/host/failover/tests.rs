@@ -1,6 +1,8 @@
 use rempart_api::Timestamp;
+use rempart_api::failover::FenceHold;
 
 use super::*;
+use crate::plumbing::host_status::failover::summary;
 
 fn item(name: &str, blocked: Option<&str>) -> FailoverItem {
     FailoverItem {

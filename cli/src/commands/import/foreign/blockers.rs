@@ -6,8 +6,8 @@ use rempart_foreign_vm::Guest;
 
 use super::options::GuestOptions;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
+use crate::plumbing::untrusted::sanitise;
 
 /// Fails with all the blockers of these guests, if they have any.
 pub(super) fn check(guests: &[(String, Guest)], blockers: impl Fn(&Guest) -> Vec<String>) -> Result<()> {

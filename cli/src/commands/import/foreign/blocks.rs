@@ -13,7 +13,7 @@ use tempfile::TempPath;
 use crate::commands::image::{QemuImage, Segment, open_segments, temporary_directory, truncated};
 use crate::commands::import::stream::{BlockSource, BlockWriter};
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::screen::sanitise;
+use crate::plumbing::untrusted::sanitise;
 
 /// The way in which a disk is read.
 pub(super) enum DiskReader {

@@ -1,5 +1,6 @@
 //! The instance for a foreign guest: plans it, prints what the guest gets and loses, and creates it.
 
+use rempart_api::compute::MAX_NICS;
 use rempart_api::hardware::{HardwareProfile, PROFILE, SMBIOS_UUID};
 use rempart_api::{Kind, Reference, ResourceView, Urn};
 use rempart_foreign_vm::Guest;
@@ -7,17 +8,17 @@ use serde_json::{Value, json};
 
 use super::backup::Backup;
 use super::disk::MAX_STATE_BYTES;
-use super::network::{self, MAX_NICS, PlannedNic};
+use super::network::{self, PlannedNic};
 use super::volumes::{self, PlannedVolume};
 use super::{Context, firmware, hardware, volumes_of};
-use crate::args::WaitOptions;
 use crate::commands::export::BOOT;
 use crate::commands::import::{check_owned, identity, set_entry};
-use crate::commands::launch::find_sku;
+use crate::plumbing::catalogue::find_sku;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{full_name, referred};
-use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::referred;
+use crate::plumbing::untrusted::sanitise;
+use crate::plumbing::wait::{self, Goal, WaitOptions};
 
 /// Seconds to wait until an instance has a host, and that has created its volumes.
 const HOST_TIMEOUT_S: u64 = 600;

@@ -15,11 +15,9 @@ use super::Context;
 use super::instance::PlannedInstance;
 use crate::commands::import::{preflight, set_entry};
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::screen::sanitise;
-use crate::plumbing::session::{Session, full_name, referred};
-
-/// The API's limit for an instance.
-pub(super) const MAX_NICS: usize = 16;
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::{Session, referred};
+use crate::plumbing::untrusted::sanitise;
 
 const OTHER_MAC: &str =
     "For a second copy of a guest, choose another network with --network, or add --new-identity";

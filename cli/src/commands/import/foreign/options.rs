@@ -11,7 +11,7 @@ use super::name::instance_names;
 use super::source::Source;
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::screen::sanitise;
+use crate::plumbing::untrusted::sanitise;
 
 /// Maximum number of values that an error lists.
 const MAX_CHOICES: usize = 20;

@@ -16,7 +16,7 @@ use crate::commands::import::SOURCE_ANNOTATION;
 use crate::commands::import::volume::mark_of;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::input;
-use crate::plumbing::screen::sanitise;
+use crate::plumbing::untrusted::sanitise;
 
 /// The extensions of the files that people get from others.
 const UNTRUSTED_EXTENSIONS: [&str; 10] =

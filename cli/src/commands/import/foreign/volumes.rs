@@ -15,8 +15,8 @@ use super::vsphere::RemoteDisk;
 use crate::commands::import::volume::{self, VolumeContent};
 use crate::commands::import::{check_owned, set_entry, stream};
 use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::kinds::full_name;
 use crate::plumbing::quantity::bytes;
-use crate::plumbing::session::full_name;
 
 /// The place of a disk's content.
 pub(super) enum Origin {

@@ -16,9 +16,9 @@ use super::source::Source;
 use super::{Context, import_guests};
 use crate::commands::import::{Import, SOURCE_ANNOTATION, print_line};
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
 use crate::plumbing::terminal::prompt_secret;
+use crate::plumbing::untrusted::sanitise;
 pub(super) use disk::RemoteDisk;
 use listing::GuestRow;
 

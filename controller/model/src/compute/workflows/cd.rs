@@ -13,7 +13,6 @@ use crate::compute::cd::not_an_iso;
 use crate::core::command::PutCommand;
 use crate::core::object::Object;
 use crate::core::object::instance::is_on;
-use crate::core::planner::lookup::invalid;
 use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
@@ -28,7 +27,7 @@ impl Plan<AttachCd, InstanceSpec> for Planner<'_> {
         self.attach_cd(
             urn,
             DRIVES[position],
-            cd_of(&image).ok_or_else(|| invalid("/image", not_an_iso(&image.urn)))?,
+            cd_of(&image).ok_or_else(|| Refusal::invalid_at("/image", not_an_iso(&image.urn)))?,
         )?;
         if instance.rescue().is_some() {
             self.warn(message!(
@@ -89,7 +88,7 @@ impl Planner<'_> {
                 "image {} is not for amd64; choose one that is",
                 image.urn.name()
             );
-            return Err(invalid("/image", why));
+            return Err(Refusal::invalid_at("/image", why));
         }
         *source = None;
         let firmware = match image_spec.boot.unwrap_or_default() {

@@ -19,7 +19,7 @@ use super::cd::cd_of;
 use crate::compute::ignition;
 use crate::core::command::PutCommand;
 use crate::core::object::{BackupDetail, Detail, HardwareDisk, Object};
-use crate::core::planner::lookup::{absolute, invalid, named, relative, workspace_of};
+use crate::core::planner::lookup::{absolute, named, relative, workspace_of};
 use crate::core::planner::{Plan, Planner, Rehearsal as _};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
@@ -113,7 +113,7 @@ pub(super) fn asks_for_nic(options: &NetworkOptions) -> Result<bool, Refusal> {
         || options.public_ip
         || !options.addresses.is_empty();
     if asks && options.none {
-        return Err(invalid(
+        return Err(Refusal::invalid_at(
             "/network/none",
             message!(
                 "launch.no-network-conflict",
@@ -140,10 +140,13 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
     fn plan(&mut self, instance: &Urn, request: &Box<Launch>) -> Result<(), Refusal> {
         let asks_for_nic = asks_for_nic(&request.network)? || request.allow_web;
         if request.allow_web && request.network.none {
-            return Err(invalid("/allowWeb", message!("workflow.needs-network", "requires a network")));
+            return Err(Refusal::invalid_at(
+                "/allowWeb",
+                message!("workflow.needs-network", "requires a network"),
+            ));
         }
         if request.data_volumes.len() > 64 {
-            return Err(invalid(
+            return Err(Refusal::invalid_at(
                 "/dataVolumes",
                 message!(
                     "instance.too-many-volumes",
@@ -153,7 +156,7 @@ impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
             ));
         }
         if request.new_tpm && request.snapshot.is_none() && request.backup.is_none() {
-            return Err(invalid(
+            return Err(Refusal::invalid_at(
                 "/newTpm",
                 message!("tpm.needs-source", "applies only to a snapshot or backup"),
             ));
@@ -258,7 +261,7 @@ impl Planner<'_> {
                 }
                 (None, Some(name), None, None) => {
                     if request.size_gb.is_some() {
-                        return Err(invalid(
+                        return Err(Refusal::invalid_at(
                             "/sizeGB",
                             message!(
                                 "launch.existing-boot-volume",
@@ -305,7 +308,7 @@ impl Planner<'_> {
                     (source.copies(self, instance, sku.as_ref())?, login_name.map(str::to_owned))
                 }
                 _ => {
-                    return Err(invalid(
+                    return Err(Refusal::invalid_at(
                         "/image",
                         message!(
                             "launch.one-source",
@@ -323,7 +326,7 @@ impl Planner<'_> {
                     "must be at least {} GB, the size of the source; got {size_gb} GB",
                     boot.size_gb
                 );
-                return Err(invalid("/sizeGB", why));
+                return Err(Refusal::invalid_at("/sizeGB", why));
             }
             Arc::make_mut(boot).size_gb = size_gb;
         }
@@ -392,7 +395,7 @@ impl Planner<'_> {
             let pointer = format!("/dataVolumes/{position}/name");
             let urn = named(instance, Kind::BlockStorage, &pointer, &data.name)?;
             if volumes.contains(&urn) {
-                return Err(invalid(
+                return Err(Refusal::invalid_at(
                     &pointer,
                     message!("resource.duplicate", "{urn} is listed more than once"),
                 ));
@@ -464,7 +467,7 @@ impl Planner<'_> {
         names: &[String],
     ) -> Result<Vec<String>, Refusal> {
         if keys.len() + names.len() > 32 {
-            return Err(invalid(
+            return Err(Refusal::invalid_at(
                 "/sshKeys",
                 message!(
                     "instance.too-many-keys",

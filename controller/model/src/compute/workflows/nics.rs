@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::launch::{asks_for_nic, requested_addresses};
 use crate::core::object::Object;
-use crate::core::planner::lookup::{absolute, invalid, named};
+use crate::core::planner::lookup::{absolute, named};
 use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
@@ -18,7 +18,7 @@ use crate::network::overlap::explain_overlap;
 impl Plan<AttachNic, InstanceSpec> for Planner<'_> {
     fn plan(&mut self, urn: &Urn, request: &AttachNic) -> Result<(), Refusal> {
         if request.network.none {
-            return Err(invalid(
+            return Err(Refusal::invalid_at(
                 "/network/none",
                 message!("attach-nic.existing-nic", "does not apply to a NIC"),
             ));

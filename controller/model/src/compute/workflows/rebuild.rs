@@ -17,7 +17,6 @@ use crate::core::command::{BatchStep, PutCommand};
 use crate::core::conflicts::{Activity, Decision, Operation};
 use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, Object};
-use crate::core::planner::lookup::invalid;
 use crate::core::planner::{Plan, Planner, Rehearsal as _};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
@@ -64,7 +63,7 @@ impl Plan<Rebuild, InstanceSpec> for Planner<'_> {
             (Some(name), ..) | (None, None, Some(name)) => self.image(urn, name)?,
             (None, Some(image), _) => self.read(&image)?,
             (None, None, None) => {
-                return Err(invalid(
+                return Err(Refusal::invalid_at(
                     "/image",
                     message!(
                         "rebuild.image-required",
@@ -219,7 +218,7 @@ impl Planner<'_> {
                 "{} needs other firmware than the instance has; choose another image, or launch a new instance",
                 image.urn
             );
-            return Err(invalid("/image", why));
+            return Err(Refusal::invalid_at("/image", why));
         }
         let mut rebuilt = self.put_spec(&instance.urn, instance.spec.clone());
         if let Spec::Instance(spec) = &mut rebuilt.spec {

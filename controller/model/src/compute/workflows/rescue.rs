@@ -14,7 +14,6 @@ use crate::compute::rules::MAX_SSH_KEY_CHARACTERS;
 use crate::core::command::BatchStep;
 use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, Object, RescueSystem};
-use crate::core::planner::lookup::invalid;
 use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{Spec, check_text};
@@ -70,7 +69,7 @@ impl Planner<'_> {
                     "rescue.no-default-image",
                     "is required, because no image named {DEFAULT_IMAGE} is available; choose an ISO image, or ask your operator to share the rescue image"
                 );
-                invalid("/image", why)
+                Refusal::invalid_at("/image", why)
             })?,
         };
         let mut ssh_keys = self.ssh_keys(&instance.urn, &request.ssh_keys, &request.ssh_key_names)?;
@@ -84,7 +83,7 @@ impl Planner<'_> {
         if let (Spec::Instance(spec), true) = (&instance.spec, ssh_keys.is_empty()) {
             ssh_keys.extend(spec.ssh_keys.iter().flatten().cloned());
         }
-        let name = cd_of(&image).ok_or_else(|| invalid("/image", not_an_iso(&image.urn)))?;
+        let name = cd_of(&image).ok_or_else(|| Refusal::invalid_at("/image", not_an_iso(&image.urn)))?;
         Ok(RescueSystem { image: name, login_name: login_name_of(&image, None), ssh_keys })
     }
 

@@ -16,7 +16,7 @@ use serde_json::json;
 use super::launch::{CopySource, asks_for_nic, protect, spec_with_volumes};
 use crate::core::command::PutCommand;
 use crate::core::object::{Detail, SavedMetadata};
-use crate::core::planner::lookup::{absolute, invalid, named, relative, workspace_of};
+use crate::core::planner::lookup::{absolute, named, relative, workspace_of};
 use crate::core::planner::{Plan, Planner, Rehearsal as _};
 use crate::core::refusal::Refusal;
 use crate::core::state::permissions::VerbSet;
@@ -43,13 +43,13 @@ impl Plan<Box<Restore>, InstanceSpec> for Planner<'_> {
                 "{} holds a single volume; restore that volume, or launch an instance from the backup",
                 backup.urn
             );
-            return Err(invalid("/backup", why));
+            return Err(Refusal::invalid_at("/backup", why));
         };
         if request.in_place {
             return self.restore_in_place(instance, &backup, detail, request);
         }
         if request.keep_volumes {
-            return Err(invalid(
+            return Err(Refusal::invalid_at(
                 "/keepVolumes",
                 message!("restore.only-in-place", "applies only to a restore in place"),
             ));
@@ -148,7 +148,7 @@ impl Planner<'_> {
             return Ok(own);
         };
         rempart_api::check_short_name(workspace)
-            .map_err(|error| invalid("/backupWorkspace", error.to_string()))?;
+            .map_err(|error| Refusal::invalid_at("/backupWorkspace", error.to_string()))?;
         let backup = Urn::in_workspace(Kind::Backup, instance.tenant(), workspace, own.name());
         self.authorise(&backup, VerbSet::PUT, "copy")?;
         Ok(backup)

@@ -7,7 +7,6 @@ use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::core::message::Message;
 use crate::core::object::{HardwareDisk, Object};
 use crate::core::planner::Planner;
 use crate::core::refusal::{Refusal, RefusalClass};
@@ -17,17 +16,12 @@ use crate::core::state::{SHARED_TENANT, canonical_tenant, is_shared};
 /// Maximum number of alternatives that a refusal suggests.
 const MAX_SUGGESTIONS: usize = 12;
 
-/// Refuses the field at `pointer` of the request.
-pub(crate) fn invalid(pointer: &str, why: impl Into<Message>) -> Refusal {
-    Refusal::invalid_at(pointer, why)
-}
-
 /// Returns the URN of the resource called `name` beside `from`. `pointer` is the field of the request that holds the name.
 pub(crate) fn named(from: &Urn, kind: Kind, pointer: &str, name: &str) -> Result<Urn, Refusal> {
     let is_sku = kind.info().catalogue;
     let checked =
         if is_sku { rempart_api::check_name(&name.to_lowercase()) } else { rempart_api::check_name(name) };
-    checked.map_err(|error| invalid(pointer, error.to_string()))?;
+    checked.map_err(|error| Refusal::invalid_at(pointer, error.to_string()))?;
     Ok(from.sibling(kind, name))
 }
 
@@ -85,7 +79,7 @@ impl Planner<'_> {
             Some(SHARED_TENANT) => vec![shared],
             Some(tenant) if tenant == own.tenant() => vec![own.clone()],
             Some(_) => {
-                return Err(invalid(
+                return Err(Refusal::invalid_at(
                     "/image",
                     message!(
                         "workflow.invalid-image-name",

@@ -23,10 +23,13 @@ impl State {
                 Some(_) if host.uplink.forwards() => "host-uplink",
                 Some(_) => "none",
             };
-            let mut own = HostAccess::default();
-            (own.name, own.access, own.problems) =
-                (name.to_owned(), access.to_owned(), host.uplink.problems.clone());
-            own.routed_blocks.clone_from(&host.uplink.routed_blocks);
+            let mut own = HostAccess {
+                name: name.to_owned(),
+                access: access.to_owned(),
+                problems: host.uplink.problems.clone(),
+                routed_blocks: host.uplink.routed_blocks.clone(),
+                ..HostAccess::default()
+            };
             own.problems.extend(self.routing_problem(host, &contested));
             own.pinned_instances = self.pinned_instances(name, host);
             self.add_check_result(&mut own, now);

@@ -7,6 +7,27 @@ use rempart_api::Urn;
 use crate::core::capacity::requirements::PlacementRule;
 use crate::core::message::Message;
 
+/// Defines an enum of causes, each with its [`Message`].
+macro_rules! causes {
+    ($(#[$doc:meta])* $visibility:vis enum $name:ident { $($cause:ident $(($($field:ident: $type:ty),+))? => $message:expr,)+ }) => {
+        $(#[$doc])*
+        #[derive(Debug)]
+        $visibility enum $name { $($cause $(($($type),+))?),+ }
+
+        impl $name {
+            $visibility fn message(&self) -> Message {
+                match self { $(Self::$cause $(($($field),+))? => $message),+ }
+            }
+        }
+
+        impl std::fmt::Display for $name {
+            fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                to.write_str(&self.message())
+            }
+        }
+    };
+}
+
 causes! {
     /// A reason why a resource cannot move.
     pub(crate) enum MoveObstacle {

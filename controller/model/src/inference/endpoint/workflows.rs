@@ -9,7 +9,7 @@ use rempart_api::{ErrorCode, Kind, Phase, Reference, Urn};
 use serde_json::{Value, json};
 
 use crate::core::object::Object;
-use crate::core::planner::lookup::{absolute, invalid, named, relative, workspace_of};
+use crate::core::planner::lookup::{absolute, named, relative, workspace_of};
 use crate::core::planner::{Plan, Planner, Rehearsal as _};
 use crate::core::refusal::{Refusal, RefusalClass, list_names};
 use crate::core::spec::Spec;
@@ -36,7 +36,7 @@ impl Plan<Box<Serve>, ModelEndpointSpec> for Planner<'_> {
         self.authorise(urn, VerbSet::PUT, "create")?;
         self.existing(&workspace)?;
         if request.gpu && request.sku.is_some() {
-            return Err(invalid(
+            return Err(Refusal::invalid_at(
                 "/gpu",
                 message!("endpoint.gpu-or-sku", "chooses the SKU itself; omit one of the two"),
             ));
@@ -96,7 +96,10 @@ impl Planner<'_> {
     fn create_endpoint(&mut self, urn: &Urn, request: &Serve) -> Result<(), Refusal> {
         self.check_free(urn)?;
         let model = request.model.as_deref().ok_or_else(|| {
-            invalid("/model", message!("endpoint.model-required", "is required for a new endpoint"))
+            Refusal::invalid_at(
+                "/model",
+                message!("endpoint.model-required", "is required for a new endpoint"),
+            )
         })?;
         let model = self.model(urn, model)?;
         let zone = request.zone.clone().unwrap_or_else(|| self.default_zone(&[]));

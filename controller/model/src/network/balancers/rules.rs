@@ -5,6 +5,7 @@ mod frontends;
 use std::collections::BTreeSet;
 
 use rempart_api::fields::FieldRules as _;
+use rempart_api::load_balancer::MAX_FRONTENDS;
 use rempart_api::load_balancer::{Frontend, LoadBalancerSpec};
 use rempart_api::{ErrorCode, Kind, Urn};
 
@@ -20,7 +21,6 @@ use crate::core::state::State;
 use crate::core::tx::{ObjectChange, Tx};
 use crate::network::desired::network_of;
 
-pub(super) const MAX_FRONTENDS: usize = 50;
 /// The limit for all balancers of a network, in which a route counts as a port. It bounds the rules and the health checks on each of its hosts.
 const MAX_FRONTENDS_PER_NETWORK: usize = 200;
 /// The limits for a tenant, whatever its quota. They bound the processes that it can start on a host, and that host's desired state.

@@ -8,15 +8,15 @@ mod targets;
 use std::collections::BTreeSet;
 
 use rempart_api::load_balancer::LoadBalancerSpec;
+use rempart_api::load_balancer::MAX_FRONTENDS;
 use rempart_api::workflow::{ConfigureBalancer, Delete};
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use serde_json::json;
 
 use super::members::MAX_MEMBERS;
-use super::rules::MAX_FRONTENDS;
 use crate::core::command::PutCommand;
 use crate::core::object::{Detail, Object};
-use crate::core::planner::lookup::{absolute, invalid, named, workspace_of};
+use crate::core::planner::lookup::{absolute, named, workspace_of};
 use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::{Refusal, RefusalClass, list_names};
 use crate::core::spec::Spec;
@@ -35,7 +35,7 @@ impl Plan<Box<ConfigureBalancer>, LoadBalancerSpec> for Planner<'_> {
             ("/certificates", request.certificates.as_ref().map_or(0, Vec::len), 20),
         ] {
             if count > max {
-                return Err(invalid(
+                return Err(Refusal::invalid_at(
                     pointer,
                     message!("route.too-many-items", "must have at most {max} items; got {count}"),
                 ));
@@ -52,7 +52,7 @@ impl Plan<Box<ConfigureBalancer>, LoadBalancerSpec> for Planner<'_> {
             return Err(Refusal::not_found(urn));
         };
         if request.network.as_ref().is_some_and(|name| name != network.name()) {
-            return Err(invalid(
+            return Err(Refusal::invalid_at(
                 "/network",
                 message!("balancer.network-fixed", "cannot be changed; create another load balancer instead"),
             ));
@@ -88,7 +88,7 @@ impl Planner<'_> {
         self.existing(&workspace_of(urn))?;
         self.check_free(urn)?;
         if request.add_ports.is_empty() {
-            return Err(invalid(
+            return Err(Refusal::invalid_at(
                 "/addPorts",
                 message!("balancer.needs-port", "must have at least one port for a new load balancer"),
             ));
@@ -106,8 +106,7 @@ impl Planner<'_> {
         // Not `NAME`, which the NIC of a future instance may need.
         let nic = self.free_name(&urn.sibling(Kind::Nic, &format!("{}-lb", urn.name())));
         self.create(self.put(&nic, &json!({ "subnetRef": absolute(&subnet) }))?, Some(urn))?;
-        let mut spec = LoadBalancerSpec::default();
-        spec.nic_ref = Reference::to_urn(&nic);
+        let mut spec = LoadBalancerSpec { nic_ref: Reference::to_urn(&nic), ..LoadBalancerSpec::default() };
         self.edit_balancer(
             urn,
             &subnet.parent().ok_or_else(|| Refusal::not_found(&subnet))?,

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::core::cidr_block::{CidrBlock, VERSIONS, number_of};
 use crate::core::object::Object;
-use crate::core::planner::lookup::{absolute, inside, invalid, named, reference_to, workspace_of};
+use crate::core::planner::lookup::{absolute, inside, named, reference_to, workspace_of};
 use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::{Refusal, list_names};
 use crate::core::state::permissions::VerbSet;
@@ -106,7 +106,7 @@ impl Planner<'_> {
         let subnet = |name: Option<&str>| self.part_of(network, Kind::Subnet, "/subnets", name);
         match &request.subnets {
             None => Ok(vec![subnet(None)?]),
-            Some(names) if names.len() > MAX_ITEMS => Err(invalid(
+            Some(names) if names.len() > MAX_ITEMS => Err(Refusal::invalid_at(
                 "/subnets",
                 message!("route.too-many-items", "must have at most {MAX_ITEMS} items; got {}", names.len()),
             )),
@@ -128,7 +128,7 @@ impl Planner<'_> {
             .peekable();
         if sharing.peek().is_some() {
             let names = list_names(sharing.map(|subnet| subnet.urn.name().to_owned()));
-            return Err(invalid(
+            return Err(Refusal::invalid_at(
                 "/subnets",
                 message!(
                     "nat.shared-table",

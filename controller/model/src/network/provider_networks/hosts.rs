@@ -24,10 +24,9 @@ pub(super) struct ProviderHosts {
 
 impl ProviderHosts {
     pub(super) fn problems(&self) -> impl Iterator<Item = ProviderNetworkProblem> {
-        self.obstacles.iter().map(|(message, (_, hosts))| {
-            let mut problem = ProviderNetworkProblem::default();
-            (problem.hosts, problem.message) = (hosts.clone(), message.clone());
-            problem
+        self.obstacles.iter().map(|(message, (_, hosts))| ProviderNetworkProblem {
+            hosts: hosts.clone(),
+            message: message.clone(),
         })
     }
 

@@ -10,7 +10,7 @@ use rempart_api::{Kind, Reference, Urn};
 use crate::core::cidr_block::{CidrBlock, parse_address};
 use crate::core::message::Message;
 use crate::core::object::Object;
-use crate::core::planner::lookup::{inside, invalid, named, reference_to};
+use crate::core::planner::lookup::{inside, named, reference_to};
 use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::{Refusal, list_names};
 use crate::core::spec::ReferenceTarget;
@@ -29,14 +29,14 @@ fn parse_destination(pointer: &str, text: &str) -> Result<CidrBlock, Refusal> {
     parse_address(text)
         .map(single_address)
         .or_else(|_| CidrBlock::parse_any(text))
-        .map_err(|why| invalid(pointer, why))
+        .map_err(|why| Refusal::invalid_at(pointer, why))
 }
 
 impl Plan<EditRoutes, NetworkSpec> for Planner<'_> {
     fn plan(&mut self, network: &Urn, request: &EditRoutes) -> Result<(), Refusal> {
         for (pointer, count) in [("/add", request.add.len()), ("/remove", request.remove.len())] {
             if count > MAX_ITEMS {
-                return Err(invalid(
+                return Err(Refusal::invalid_at(
                     pointer,
                     message!("route.too-many-items", "must have at most {MAX_ITEMS} items; got {count}"),
                 ));
@@ -50,7 +50,7 @@ impl Plan<EditRoutes, NetworkSpec> for Planner<'_> {
             let pointer = format!("/remove/{position}");
             let destination = parse_destination(&pointer, text)?;
             let missing = || {
-                invalid(
+                Refusal::invalid_at(
                     &pointer,
                     message!("route.not-found", "route table {name} has no route to {destination}"),
                 )
@@ -132,7 +132,7 @@ impl Planner<'_> {
             ))),
             _ => {
                 let names = list_names(all.iter().map(|part| part.urn.name().to_owned()));
-                Err(invalid(
+                Err(Refusal::invalid_at(
                     pointer,
                     message!(
                         "route.part-ambiguous",
@@ -155,7 +155,7 @@ impl Planner<'_> {
             let reference = Reference::new(via);
             return ReferenceTarget::classify(&reference, &TARGETS)
                 .map(|_| reference)
-                .map_err(|why| invalid(pointer, why));
+                .map_err(|why| Refusal::invalid_at(pointer, why));
         }
         named(network, Kind::Instance, pointer, via)?;
         let candidates = TARGETS.into_iter().map(|kind| network.sibling(kind, via));
@@ -165,13 +165,13 @@ impl Planner<'_> {
             .collect();
         if found.len() > 1 {
             let forms = list_names(found.iter().map(|reference| reference.resource.to_string()));
-            return Err(invalid(
+            return Err(Refusal::invalid_at(
                 pointer,
                 message!("route.target-ambiguous", "several targets are called {via}; choose among {forms}"),
             ));
         }
         found.pop().ok_or_else(|| {
-            invalid(
+            Refusal::invalid_at(
                 pointer,
                 message!(
                     "route.target-unknown",

@@ -9,7 +9,7 @@ use rempart_api::{Kind, Reference, Urn};
 use serde_json::json;
 
 use crate::core::command::PutCommand;
-use crate::core::planner::lookup::{invalid, named};
+use crate::core::planner::lookup::named;
 use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
@@ -19,7 +19,7 @@ impl Plan<MoveAddress, PublicIpSpec> for Planner<'_> {
         let address = self.existing(urn)?;
         let to = match (&request.instance, &request.nic) {
             (Some(_), Some(_)) => {
-                return Err(invalid(
+                return Err(Refusal::invalid_at(
                     "/nic",
                     message!("move.nic-and-instance", "cannot be combined with instance"),
                 ));

@@ -27,9 +27,7 @@ pub(super) fn access_key_id(uid: Uuid) -> String {
 }
 
 pub(super) fn new_key(id: String, now: Timestamp) -> AccessKey {
-    let mut key = AccessKey::default();
-    (key.access_key, key.created_at) = (id, now);
-    key
+    AccessKey { access_key: id, created_at: now, ..AccessKey::default() }
 }
 
 impl State {

@@ -7,9 +7,10 @@ use rempart_api::workflow::{DEFAULT_NETWORK, NETWORK_OWNER_ANNOTATION};
 use rempart_api::{Kind, Reference, ResourceView, Urn};
 use serde_json::{Value, json};
 
-use crate::commands::launch::find_sku;
+use crate::plumbing::catalogue::find_sku;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::kinds::full_name;
+use crate::plumbing::session::Session;
 
 /// Returns the spec of a NIC in `network`. Creates the default network and the default security group if necessary.
 pub(super) async fn nic_spec(

@@ -13,7 +13,7 @@ use super::super::blocks::read_raw;
 use super::Inventory;
 use crate::commands::import::stream::{BlockSource, BlockWriter};
 use crate::plumbing::failure::{Failure, Result};
-use crate::plumbing::screen::sanitise;
+use crate::plumbing::untrusted::sanitise;
 
 /// A disk on a server.
 #[derive(Clone)]

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use rempart_api::compute::MAX_NICS;
 use rempart_api::{Kind, ResourceView};
 use rempart_foreign_vm::Guest;
 use serde::Serialize;
 
-use super::super::network::{MAX_NICS, missing_options};
+use super::super::network::missing_options;
 use super::super::{Context, hardware, has_incomplete_volume};
 use super::{Inventory, unmapped_networks};
 use crate::plumbing::failure::Result;

@@ -20,7 +20,7 @@ use crate::core::object::{
     BackupDetail, Detail, Object, PendingBootVolume, PendingDataVolume, SnapshotGuest,
 };
 use crate::core::planner::Planner;
-use crate::core::planner::lookup::{has_serial_of, invalid};
+use crate::core::planner::lookup::has_serial_of;
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
@@ -39,7 +39,7 @@ impl Planner<'_> {
         if [&request.sku, &request.volume_sku, &request.zone].into_iter().any(Option::is_some)
             || request.network != NetworkOptions::default()
         {
-            return Err(invalid(
+            return Err(Refusal::invalid_at(
                 "/inPlace",
                 message!(
                     "restore.in-place-with-options",

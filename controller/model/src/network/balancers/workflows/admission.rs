@@ -11,7 +11,6 @@ use serde_json::json;
 
 use crate::core::object::Object;
 use crate::core::planner::Planner;
-use crate::core::planner::lookup::invalid;
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::network::balancers::backends::backends;
@@ -47,7 +46,7 @@ impl Planner<'_> {
     fn admit(&mut self, object: &Object, mut ports: BTreeSet<i64>) -> Result<(), Refusal> {
         let (state, urn) = (self.state().clone(), &object.urn);
         let balancer = state.balancer(object).filter(|balancer| balancer.spec.has_proxy()).ok_or_else(|| {
-            invalid("/admit", message!(
+            Refusal::invalid_at("/admit", message!(
                 "balancer.admission-needs-proxy",
                 "needs a port with HTTP, HTTPS or the PROXY protocol; on other ports, the members must admit the clients themselves"
             ))

@@ -8,7 +8,7 @@ use rempart_api::workflow::ConfigureBalancer;
 use rempart_api::{Kind, Reference, Urn};
 
 use crate::core::planner::Planner;
-use crate::core::planner::lookup::{invalid, named};
+use crate::core::planner::lookup::named;
 use crate::core::refusal::Refusal;
 
 impl Planner<'_> {
@@ -20,7 +20,7 @@ impl Planner<'_> {
         request: &ConfigureBalancer,
     ) -> Result<(), Refusal> {
         if request.certificates.is_some() && spec.https_port().is_none() {
-            return Err(invalid(
+            return Err(Refusal::invalid_at(
                 "/certificates",
                 message!("balancer.needs-https", "needs a port with the protocol https"),
             ));
@@ -47,7 +47,7 @@ impl Planner<'_> {
                 references.splice(listed.len()..listed.len(), own.as_ref().map(Reference::to_urn));
             }
             if references.is_empty() {
-                return Err(invalid(
+                return Err(Refusal::invalid_at(
                     "/certificates",
                     message!(
                         "balancer.needs-certificate",
@@ -76,8 +76,7 @@ impl Planner<'_> {
 
     /// Creates the automatic certificate that belongs to a balancer, or replaces its domains.
     fn request_certificate(&mut self, balancer: &Urn, domains: &[String]) -> Result<Urn, Refusal> {
-        let mut spec = CertificateSpec::default();
-        spec.domains = Some(domains.to_vec());
+        let spec = CertificateSpec { domains: Some(domains.to_vec()), ..CertificateSpec::default() };
         let existing = self.live(balancer).and_then(|owner| {
             let mut parts = self.state().parts_of(balancer);
             parts

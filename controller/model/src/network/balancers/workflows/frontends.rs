@@ -6,7 +6,6 @@ use rempart_api::load_balancer::{
 };
 use rempart_api::workflow::{ConfigureBalancer, HealthCheckChange, PortMapping};
 
-use crate::core::planner::lookup::invalid;
 use crate::core::refusal::Refusal;
 use crate::network::certificates::CHALLENGE_PORT;
 
@@ -31,8 +30,8 @@ pub(super) fn edit_ports(spec: &mut LoadBalancerSpec, request: &ConfigureBalance
         .unwrap_or_default();
     for (position, port) in request.remove_ports.iter().enumerate() {
         if !spec.frontends.iter().any(|frontend| frontend.port == *port) {
-            return Err(invalid(
-                &format!("/removePorts/{position}"),
+            return Err(Refusal::invalid_at(
+                format!("/removePorts/{position}"),
                 message!("balancer.no-such-port", "the load balancer has no port {port}"),
             ));
         }
@@ -56,7 +55,7 @@ pub(super) fn edit_ports(spec: &mut LoadBalancerSpec, request: &ConfigureBalance
         spec.frontends.push(frontend);
     }
     if spec.frontends.is_empty() {
-        return Err(invalid(
+        return Err(Refusal::invalid_at(
             "/removePorts/0",
             message!(
                 "balancer.last-port",
@@ -113,7 +112,7 @@ pub(super) fn edit_proxy(spec: &mut LoadBalancerSpec, request: &ConfigureBalance
         ("/idleTimeout", request.idle_timeout.is_some()),
     ] {
         if is_given && !has_http {
-            return Err(invalid(
+            return Err(Refusal::invalid_at(
                 pointer,
                 message!("balancer.needs-http", "needs a port with the protocol http or https"),
             ));
@@ -122,7 +121,7 @@ pub(super) fn edit_proxy(spec: &mut LoadBalancerSpec, request: &ConfigureBalance
     if request.proxy_protocol == Some(true)
         && !spec.frontends.iter().any(|frontend| frontend.mode() == PortMode::Tcp)
     {
-        return Err(invalid(
+        return Err(Refusal::invalid_at(
             "/proxyProtocol",
             message!(
                 "balancer.needs-tcp",
@@ -152,12 +151,15 @@ fn edit_port_80(spec: &mut LoadBalancerSpec, request: &ConfigureBalancer) -> Res
         let pointer = if request.domains.is_some() { "/domains" } else { "/redirectToHttps" };
         let https = spec.frontends.iter().find(|frontend| frontend.mode() == PortMode::Https);
         let mut plain = https.cloned().ok_or_else(|| {
-            invalid(pointer, message!("balancer.needs-https", "needs a port with the protocol https"))
+            Refusal::invalid_at(
+                pointer,
+                message!("balancer.needs-https", "needs a port with the protocol https"),
+            )
         })?;
         match spec.frontends.iter().find(|frontend| is_port_80(frontend)).map(Frontend::mode) {
             Some(PortMode::Http) => {}
             Some(_) => {
-                return Err(invalid(
+                return Err(Refusal::invalid_at(
                     pointer,
                     message!(
                         "balancer.needs-port-80",
@@ -213,7 +215,7 @@ pub(super) fn edit_checks(frontends: &mut [Frontend], change: &HealthCheckChange
     if change.off || change.port == Some(0) || frontends.iter().any(is_checked) {
         return Ok(());
     }
-    Err(invalid(
+    Err(Refusal::invalid_at(
         "/healthCheck/port",
         message!("balancer.udp-check", "a load balancer with only UDP ports needs a TCP port to check"),
     ))

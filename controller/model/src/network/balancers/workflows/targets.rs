@@ -8,7 +8,7 @@ use rempart_api::{Kind, Reference, Urn};
 
 use super::frontends::{edit_checks, edit_text};
 use crate::core::planner::Planner;
-use crate::core::planner::lookup::{invalid, named};
+use crate::core::planner::lookup::named;
 use crate::core::refusal::Refusal;
 use crate::network::desired::network_of;
 
@@ -31,7 +31,7 @@ impl Planner<'_> {
         };
         let Some(route) = request.route.as_deref().map(parse_route) else {
             if request.add_route || request.target_port.is_some() {
-                return Err(invalid("/route", message!("field.required", "is required")));
+                return Err(Refusal::invalid_at("/route", message!("field.required", "is required")));
             }
             return edit(&mut spec.frontends);
         };
@@ -69,7 +69,7 @@ impl Planner<'_> {
                 |nic: &Urn| self.state().get(nic).and_then(|nic| network_of(nic)).as_ref() == Some(network);
             let nic = self.nics_named(urn, &pointer, name)?.into_iter().find(is_inside);
             added.push(nic.ok_or_else(|| {
-                invalid(
+                Refusal::invalid_at(
                     &pointer,
                     message!("balancer.member-elsewhere", "{name} has no NIC in network {}", network.name()),
                 )
@@ -91,7 +91,7 @@ impl Planner<'_> {
                     "balancer.not-listed",
                     "{name} is not a listed member; if a label selects it, remove that label from the instance"
                 );
-                return Err(invalid(&pointer, why));
+                return Err(Refusal::invalid_at(&pointer, why));
             }
             removed.extend(nics);
         }
@@ -126,7 +126,7 @@ pub(super) fn parse_route(text: &str) -> HttpRoute {
 }
 
 fn no_route(pointer: &str, name: &str) -> Refusal {
-    invalid(
+    Refusal::invalid_at(
         pointer,
         message!(
             "balancer.no-such-route",
@@ -139,7 +139,7 @@ fn no_route(pointer: &str, name: &str) -> Refusal {
 /// Gives every HTTP and HTTPS port a route without members, unless it has that route.
 fn add_route(spec: &mut LoadBalancerSpec, route: &HttpRoute) -> Result<(), Refusal> {
     if spec.frontends.iter().all(|frontend| frontend.http.is_none()) {
-        return Err(invalid(
+        return Err(Refusal::invalid_at(
             "/route",
             message!("balancer.needs-http", "needs a port with the protocol http or https"),
         ));

@@ -1,0 +1,127 @@
+//! A guest's serial log: reads its tail, marks a new first boot, and rotates it.
+//!
+//! The hypervisor itself writes all serial output to `serial.log`, even with no agent running and no viewer. Where libvirt uses
+//! virtlogd (its default), virtlogd writes and rotates the log. Where QEMU writes it (as under `scripts/hypervisor`) it would grow
+//! without bound, so [`rotate_all`] copies its tail to `serial.log.0`, as virtlogd would, and truncates it. QEMU appends, so it
+//! continues at the new end. Output between the copy and the truncation is lost: a few bytes, from a guest that writes megabytes.
+
+use crate::durable;
+use crate::layout::DataDir;
+use rustix::fs::OFlags;
+use std::fs::{File, OpenOptions};
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use uuid::Uuid;
+
+#[cfg(test)]
+mod tests;
+
+/// Rotation keeps 1/N of the size limit.
+const KEEP_DIVISOR: u64 = 4;
+/// Maximum size of one read, in bytes.
+pub(crate) const MAX_TAIL_BYTES: usize = 1 << 20;
+
+pub(crate) fn current(run_dir: &Path) -> PathBuf {
+    run_dir.join("serial.log")
+}
+
+/// Returns the path of the rotated log; virtlogd uses the same numbering.
+pub(crate) fn previous(run_dir: &Path) -> PathBuf {
+    run_dir.join("serial.log.0")
+}
+
+/// Returns the last `bytes` of the log, at most [`MAX_TAIL_BYTES`]; empty if the guest never ran. Blocks.
+pub(crate) fn tail(run_dir: &Path, bytes: usize) -> io::Result<Vec<u8>> {
+    let wanted = bytes.min(MAX_TAIL_BYTES);
+    let mut newest = end_of(&current(run_dir), wanted)?;
+    if newest.len() < wanted {
+        let mut all = end_of(&previous(run_dir), wanted - newest.len())?;
+        all.append(&mut newest);
+        return Ok(all);
+    }
+    Ok(newest)
+}
+
+fn end_of(path: &Path, bytes: usize) -> io::Result<Vec<u8>> {
+    let mut file = match open(path, false) {
+        Ok(file) => file,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) => return Err(error),
+    };
+    let size = file.metadata()?.len();
+    file.seek(SeekFrom::Start(size.saturating_sub(bytes as u64)))?;
+    let mut end = Vec::new();
+    // The file may still be growing.
+    file.take(bytes as u64).read_to_end(&mut end)?;
+    Ok(end)
+}
+
+/// Opens a regular file in a directory that QEMU can write to. A link or FIFO there is refused.
+pub(crate) fn open(path: &Path, write: bool) -> io::Result<File> {
+    let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK;
+    let flags = i32::try_from(flags.bits()).map_err(io::Error::other)?;
+    let file = OpenOptions::new().read(true).write(write).custom_flags(flags).open(path)?;
+    if file.metadata()?.is_file() { Ok(file) } else { Err(io::Error::other("not a regular file")) }
+}
+
+/// Appends a line that marks the guest's next boot as a first boot again, `with` a new instance-id or boot volume. `rempart ssh`
+/// treats host keys above this line as outdated. The guest must be off, so that there is no other writer. Blocks.
+pub(crate) fn mark_first_boot(run_dir: &Path, description: &str) -> io::Result<()> {
+    append(run_dir, format!("\r\nrempart: first boot with {description}\r\n").as_bytes())
+}
+
+/// Appends a line that begins or ends the output of a rescue system, whose host keys are not the guest's own. The guest must be off.
+/// Blocks.
+pub(crate) fn mark_rescue(run_dir: &Path, begins: bool) -> io::Result<()> {
+    let event = if begins { "begins" } else { "ends" };
+    append(run_dir, format!("\r\nrempart: rescue mode {event}\r\n").as_bytes())
+}
+
+/// Returns the output from `offset` on, at most [`MAX_TAIL_BYTES`] of its end. Blocks.
+pub(crate) fn since(run_dir: &Path, offset: u64) -> io::Result<Vec<u8>> {
+    let new_bytes = current(run_dir).symlink_metadata()?.len().saturating_sub(offset);
+    tail(run_dir, usize::try_from(new_bytes).unwrap_or(usize::MAX))
+}
+
+/// Appends to the log of a guest that is off or paused, if it has one. Blocks.
+pub(crate) fn append(run_dir: &Path, output: &[u8]) -> io::Result<()> {
+    let mut file = match open(&current(run_dir), true) {
+        Ok(file) => file,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) => return Err(error),
+    };
+    file.seek(SeekFrom::End(0))?;
+    file.write_all(output)
+}
+
+/// Rotates every serial log that has grown beyond `at_bytes`. Blocks.
+pub(crate) fn rotate_all(data: &DataDir, at_bytes: u64) {
+    let Ok(guests) = std::fs::read_dir(data.guests_dir()) else { return };
+    for guest in guests.flatten() {
+        let Some(uid) = guest.file_name().to_str().and_then(|name| Uuid::parse_str(name).ok()) else {
+            continue;
+        };
+        if let Err(error) = rotate(&data.run_dir(uid), at_bytes, at_bytes / KEEP_DIVISOR) {
+            tracing::warn!(instance = %uid, %error, "cannot truncate the serial log; it keeps growing");
+        }
+    }
+}
+
+fn rotate(run_dir: &Path, at_bytes: u64, keep_bytes: u64) -> io::Result<()> {
+    let path = current(run_dir);
+    match path.symlink_metadata() {
+        Ok(found) if found.len() > at_bytes => {}
+        Ok(_) => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) => return Err(error),
+    }
+    let mut file = open(&path, true)?;
+    let size = file.metadata()?.len();
+    file.seek(SeekFrom::Start(size.saturating_sub(keep_bytes)))?;
+    let mut end = Vec::new();
+    // Include output appended meanwhile, up to the same amount again.
+    (&file).take(2 * keep_bytes).read_to_end(&mut end)?;
+    durable::replace(&previous(run_dir), &end)?;
+    file.set_len(0)
+}

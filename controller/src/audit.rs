@@ -1,0 +1,146 @@
+//! Reads the audit trail: all of it for operators, and the entries about a tenant's resources for its administrators.
+//!
+//! Entries come from this controller's Postgres, newest first. A page scans a bounded number of rows for any query, so that a search
+//! for a rare name cannot tie up the database. The submodules add refused requests, sign the trail, and fill its gaps.
+
+mod activity;
+pub mod history;
+mod refusals;
+mod tree;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rempart_api::Timestamp;
+use rempart_api::audit::tree::AuditCheckpoint;
+use rempart_api::audit::{AuditChange, AuditEntry, AuditPage, AuditQuery};
+use serde::Deserialize;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::service::ServiceError;
+use crate::store::{AuditRow, AuditSearch, AuditSearchPage, Store};
+pub use activity::ActivityCursor;
+pub use refusals::RefusalRecorder;
+pub use tree::AuditTree;
+
+/// Default page size.
+const DEFAULT_PAGE_SIZE: u32 = 100;
+/// Maximum page size.
+const MAX_PAGE_SIZE: u32 = 1000;
+/// Time to wait for acknowledged writes to reach Postgres; after that, the page omits them.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A reader of the audit trail. Cheap to clone.
+#[derive(Clone)]
+pub struct AuditTrail {
+    store: Arc<Store>,
+    pub(crate) flushed: watch::Receiver<Option<u64>>,
+}
+
+#[derive(Default, Deserialize)]
+struct StoredOutcome {
+    accepted: bool,
+    #[serde(default)]
+    refusal: Option<StoredRefusal>,
+    #[serde(default)]
+    changes: Vec<AuditChange>,
+    /// The HTTP status of a request that was refused before it reached the log.
+    status: Option<u16>,
+    checkpoint: Option<AuditCheckpoint>,
+}
+
+impl StoredOutcome {
+    fn of(row: &AuditRow) -> StoredOutcome {
+        // An unreadable outcome was written by an unknown version; assume it was accepted.
+        serde_json::from_str(&row.outcome)
+            .unwrap_or(StoredOutcome { accepted: true, ..StoredOutcome::default() })
+    }
+}
+
+#[derive(Deserialize)]
+struct StoredRefusal {
+    detail: String,
+}
+
+impl AuditTrail {
+    /// Creates a reader. `flushed` is the last log index stored in Postgres.
+    pub fn new(store: Arc<Store>, flushed: watch::Receiver<Option<u64>>) -> AuditTrail {
+        AuditTrail { store, flushed }
+    }
+
+    /// Returns a page of entries for `tenant`, or for all tenants, current up to log entry `index`. The caller must have checked
+    /// permissions.
+    ///
+    /// # Errors
+    /// A control plane fault.
+    pub async fn read(
+        &self,
+        index: u64,
+        tenant: Option<&str>,
+        query: &AuditQuery,
+    ) -> Result<AuditPage, ServiceError> {
+        self.catch_up(index).await;
+        let limit = query.limit.unwrap_or(DEFAULT_PAGE_SIZE).clamp(1, MAX_PAGE_SIZE);
+        let search = AuditSearch {
+            before: query.before,
+            since_ms: query.since.map_or(0, Timestamp::unix_ms),
+            tenant: tenant.map(str::to_owned),
+            actor: query.actor.clone(),
+            subject: query.subject.clone(),
+            limit,
+        };
+        let found = self.search(&search).await?;
+        Ok(AuditPage {
+            items: found.rows.into_iter().map(entry).collect(),
+            before: found.next,
+            incomplete: found.incomplete,
+        })
+    }
+
+    /// Waits briefly until Postgres has the entries up to `index`, and returns whether it does.
+    async fn catch_up(&self, index: u64) -> bool {
+        let mut flushed = self.flushed.clone();
+        matches!(timeout(FLUSH_TIMEOUT, flushed.wait_for(|flushed| *flushed >= Some(index))).await, Ok(Ok(_)))
+    }
+
+    async fn search(&self, search: &AuditSearch) -> Result<AuditSearchPage, ServiceError> {
+        self.store.search_audit(search).await.map_err(ServiceError::from)
+    }
+}
+
+/// Returns a row as its leaf of the Merkle tree, which is also its message to a log server. These bytes are frozen.
+pub(crate) fn leaf(row: &AuditRow) -> String {
+    let AuditRow { log_index, ordinal, at_ms, request_id, outcome, .. } = row;
+    let [actor, action, subject] =
+        [&row.actor, &row.action, &row.subject].map(|text| serde_json::Value::from(text.as_str()));
+    let at = Timestamp::from_unix_ms(*at_ms);
+    format!(
+        r#"{{"index":{log_index},"ordinal":{ordinal},"at":"{at}","requestId":"{request_id}","actor":{actor},"action":{action},"subject":{subject},"outcome":{outcome}}}"#
+    )
+}
+
+fn entry(row: AuditRow) -> AuditEntry {
+    let outcome = StoredOutcome::of(&row);
+    AuditEntry {
+        index: row.log_index.cast_unsigned(),
+        at: Timestamp::from_unix_ms(row.at_ms),
+        request_id: row.request_id,
+        actor: row.actor,
+        action: row.action,
+        subject: row.subject,
+        accepted: outcome.accepted,
+        reason: outcome.refusal.map(|refusal| refusal.detail),
+        changes: outcome.changes,
+    }
+}
+
+#[test]
+fn bytes_of_a_leaf_are_frozen() {
+    let row = AuditRow::marker(7, 1_800_000_000_001, uuid::Uuid::nil(), "put", "é\"\\/\n\u{1}".to_owned());
+    let expected = concat!(
+        r#"{"index":7,"ordinal":0,"at":"2027-01-15T08:00:00.001Z","requestId":"00000000-0000-0000-0000-000000000000","#,
+        r#""actor":"system","action":"put","subject":"é\"\\/\n\u0001","outcome":{"accepted":true}}"#
+    );
+    assert_eq!(leaf(&row), expected);
+}
