@@ -76,7 +76,7 @@ else
 build_optimised = scripts/setup --release >&2 && scripts/release $(CARGO) --locked
 endif
 
-PACKAGED := rempart rempart-agent rempart-controller rempart-demo rempart-restore terraform-provider-rempart
+PACKAGED := rempart rempart-agent rempart-controller rempart-demo rempart-restore rempart-s3-guard terraform-provider-rempart
 .PHONY: packages
 packages: web ## Build the Debian packages, with checksums and SBOMs (PGO=1 builds as `make release` does; PROGRAMS=DIRECTORY packages prebuilt binaries)
 	programs=$(or $(PROGRAMS),$$($(call build_optimised,$(PACKAGED:%=--bin=%)))) && \

@@ -1,7 +1,7 @@
 //! The client of the Ceph Object Gateway (RGW): its admin API, and the few S3 calls that Rempart makes.
 //!
 //! Invariant: no error contains the query of a request or the body of a response, because both can hold secret keys.
-//! Deliberately absent: objects. Rempart is not in the data path.
+//! Deliberately absent: objects. The controllers are not in the data path.
 
 mod accounts;
 mod buckets;
@@ -39,6 +39,10 @@ pub(crate) enum GatewayError {
     Refused { call: String, status: u16, code: String },
     #[error("its answer to {0} is not that of a Ceph Object Gateway")]
     Unreadable(String),
+    #[error("S3 at {0} has no guard")]
+    Unguarded(String),
+    #[error("it cannot read the index of the bucket {0}; check it with radosgw-admin bucket stats")]
+    UnreadableBucket(String),
 }
 
 impl GatewayError {

@@ -1,5 +1,7 @@
 //! Tests S3 accounts against a real Ceph Object Gateway, with boto3, rclone and Terraform. `demo::object_storage` uses a guest.
 
+mod figures;
+mod guard;
 mod recovery;
 
 use std::path::Path;
@@ -290,11 +292,13 @@ output "secret" {
     let block = fixture.rempart("s3 settings state --for terraform");
     std::fs::write(backend.join("main.tf"), block + "resource \"terraform_data\" \"a\" {}\n")
         .expect("written");
+    let versioning = "s3.put_bucket_versioning(Bucket='terraform-state', VersioningConfiguration={'Status': 'Enabled'}) and 1";
+    assert_eq!(boto3(&settings, &[versioning]), ["1"]);
     for line in ["init", "apply -auto-approve", "plan -detailed-exitcode"] {
         let output = terraform_in(&backend, &settings, line);
         assert!(output.status.success(), "{line}: {output:?}");
     }
-    // The lock depends on the gateway's support for conditional writes.
+    // The gateway alone would ignore the lock, because the bucket has versions.
     assert_eq!(boto3(&settings, &["put('terraform-state', 'terraform.tfstate.tflock')"]), ["stored"]);
     let locked = terraform_in(&backend, &settings, "apply -auto-approve");
     assert!(String::from_utf8_lossy(&locked.stderr).contains("acquiring the state lock"), "{locked:?}");

@@ -11,6 +11,7 @@ use super::buckets::MIN_OBJECT_BYTES;
 use super::{GatewayBucket, GatewayError, ObjectGateway, unless};
 
 pub(super) const USER: &str = "/admin/user";
+pub(super) const USER_LIST: &str = "/admin/metadata/user";
 
 /// A user, as the admin API shows it. It has no `Debug`, because it holds secrets.
 #[derive(Deserialize)]
@@ -75,13 +76,15 @@ impl ObjectGateway {
 
     /// Returns the users that are named like accounts.
     pub(crate) async fn account_users(&self) -> Result<Vec<String>, GatewayError> {
-        let mut users: Vec<String> = self.read("/admin/metadata/user", &[]).await?;
+        let mut users: Vec<String> = self.read(USER_LIST, &[]).await?;
         users.retain(|user| is_gateway_user(user));
         users.sort();
         Ok(users)
     }
 
     async fn create_user(&self, uid: &str, account: &DesiredAccount) -> Result<GatewayUser, GatewayError> {
+        // Without a guard, calls that succeed would lose the new account's data.
+        self.check_guards().await?;
         let query = [("uid", uid), ("display-name", &account.display_name), ("generate-key", "false")];
         unless("UserAlreadyExists", self.change(Method::PUT, USER, &query).await)?;
         self.read(USER, &[("uid", uid)]).await

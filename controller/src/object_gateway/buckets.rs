@@ -2,7 +2,7 @@
 //!
 //! Invariant: the objects of a bucket with object lock are never purged. The gateway's own purge would ignore their locks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rempart_api::Timestamp;
@@ -10,6 +10,7 @@ use rempart_api::object_storage::{Bucket, CreateBucket};
 use rempart_model::gateway_user;
 use reqwest::Method;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
 use super::endpoint::{KeyPair, SignedRequest};
@@ -50,10 +51,12 @@ impl GatewayBucket {
         let contents = self.usage.get("rgw.main").copied().unwrap_or_default();
         // A damaged index can count below zero, which the gateway shows as a huge number. That must not reach a statement.
         let sane = |count: u64| if i64::try_from(count).is_ok() { count } else { 0 };
-        let mut summary = Bucket::default();
-        summary.name.clone_from(&self.bucket);
-        summary.created_at = Timestamp::deserialize(&self.creation_time).ok();
-        summary.objects = sane(contents.num_objects);
+        let mut summary = Bucket {
+            name: self.bucket.clone(),
+            created_at: Timestamp::deserialize(&self.creation_time).ok(),
+            objects: sane(contents.num_objects),
+            ..Bucket::default()
+        };
         summary.bytes = sane(contents.size_actual).max(summary.objects.saturating_mul(MIN_OBJECT_BYTES));
         summary
     }
@@ -67,14 +70,32 @@ impl ObjectGateway {
     /// Returns the buckets of an account by name, with their exact contents.
     pub(crate) async fn buckets(&self, account: Uuid) -> Result<Vec<GatewayBucket>, GatewayError> {
         let uid = gateway_user(account);
-        let listed = self.read(BUCKET, &[("uid", &uid), ("stats", "true")]).await;
-        // Ceph 16 lists no buckets for an unknown user, and later versions fail.
-        let is_unknown =
-            listed.as_ref().is_err_and(|error| matches!(error.code(), "NoSuchUser" | "NoSuchKey"));
-        let mut buckets: Vec<GatewayBucket> = if is_unknown { Vec::new() } else { listed? };
+        let names: Vec<String> = self.list_buckets(&uid, "false").await?;
+        let mut buckets: Vec<GatewayBucket> = self.list_buckets(&uid, "true").await?;
+        // The gateway silently omits a bucket whose statistics it cannot read. One that has just been deleted is missing too.
+        let listed: BTreeSet<&String> = buckets.iter().map(|bucket| &bucket.bucket).collect();
+        let missing: BTreeSet<&String> = names.iter().filter(|name| !listed.contains(name)).collect();
+        if !missing.is_empty() {
+            let names: Vec<String> = self.list_buckets(&uid, "false").await?;
+            if let Some(name) = names.into_iter().find(|name| missing.contains(name)) {
+                return Err(GatewayError::UnreadableBucket(name));
+            }
+        }
         buckets.retain(|bucket| bucket.owner == uid);
         buckets.sort_by(|one, other| one.bucket.cmp(&other.bucket));
         Ok(buckets)
+    }
+
+    async fn list_buckets<T: DeserializeOwned>(
+        &self,
+        uid: &str,
+        stats: &str,
+    ) -> Result<Vec<T>, GatewayError> {
+        match self.read(BUCKET, &[("uid", uid), ("stats", stats)]).await {
+            // Ceph 16 lists no buckets for an unknown user, and later versions fail.
+            Err(error) if matches!(error.code(), "NoSuchUser" | "NoSuchKey") => Ok(Vec::new()),
+            listed => listed,
+        }
     }
 
     /// Creates a bucket with a key of its account, because the admin API cannot.

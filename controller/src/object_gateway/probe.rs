@@ -13,7 +13,7 @@ use rempart_model::{GatewayReport, gateway_user};
 use reqwest::Method;
 use uuid::Uuid;
 
-use super::accounts::USER;
+use super::accounts::{USER, USER_LIST};
 use super::buckets::BUCKET;
 use super::endpoint::{Endpoint, GatewayReply, SignedRequest, resolve};
 use super::{GatewayError, ObjectGateway};
@@ -23,6 +23,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The facts about one address of the S3 endpoint.
 struct S3Facts {
     serves_admin_api: bool,
+    has_guard: bool,
     certificate_expires_at: Option<Timestamp>,
 }
 
@@ -73,6 +74,12 @@ impl ObjectGateway {
         for (place, outcome) in &s3 {
             match outcome {
                 Ok(facts) => {
+                    if !facts.has_guard {
+                        report.problems.push(format!(
+                            "S3 at {place} has no guard, so some calls lose data, and new accounts wait. Repeat rempart-agent ceph \
+                             gateway on its server, or put rempart-s3-guard in front of your own gateway."
+                        ));
+                    }
                     let expiries = [report.certificate_expires_at, facts.certificate_expires_at];
                     report.certificate_expires_at = expiries.into_iter().flatten().min();
                 }
@@ -118,6 +125,19 @@ impl ObjectGateway {
         report
     }
 
+    /// Fails unless S3 answers, and does so only through guards.
+    pub(super) async fn check_guards(&self) -> Result<(), GatewayError> {
+        let mut outcome = Err(GatewayError::Unreachable("S3 does not answer".to_owned()));
+        for (place, facts) in self.probe_s3_addresses().await {
+            match facts {
+                Ok(facts) if facts.has_guard => outcome = Ok(()),
+                Ok(_) => return Err(GatewayError::Unguarded(place)),
+                Err(_) => {}
+            }
+        }
+        outcome
+    }
+
     async fn ask(
         &self,
         endpoint: &Endpoint,
@@ -145,7 +165,7 @@ impl ObjectGateway {
             Ok(_) | Err(GatewayError::Refused { status: 404, .. }) => {}
             Err(error) => return Err(error),
         }
-        self.ask(endpoint, "/admin/metadata/user", &[("max-entries", "1")]).await.map(drop)
+        self.ask(endpoint, USER_LIST, &[("max-entries", "1")]).await.map(drop)
     }
 
     /// Returns the result for each address of the S3 endpoint, or one failure for its name.
@@ -173,6 +193,12 @@ impl ObjectGateway {
             Err(error @ GatewayError::Refused { status: 400..500, .. }) => error.code() == "AccessDenied",
             Err(error) => return Err(error),
         };
-        Ok(S3Facts { serves_admin_api, certificate_expires_at: listing.certificate_expires_at })
+        // Ceph takes a call that it does not know for another one, whereas the guard refuses it.
+        let has_guard = match self.ask(&endpoint, "/", &[("rempart-unknown-call", "")]).await {
+            Ok(_) => false,
+            Err(error) if error.code() == "NotImplemented" => true,
+            Err(error) => return Err(error),
+        };
+        Ok(S3Facts { serves_admin_api, has_guard, certificate_expires_at: listing.certificate_expires_at })
     }
 }

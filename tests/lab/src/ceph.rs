@@ -8,6 +8,7 @@ use rempart_ceph::{CephError, CephPool, ConnectArguments};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
+use crate::daemon::binary;
 use crate::files::repository;
 use crate::forwarder::in_namespace;
 use crate::hypervisor::checked;
@@ -70,7 +71,7 @@ impl Ceph {
         self.on_network(|| rempart_ceph::connect(&self.connection("ceph", "rbd"), data_dir, host))
     }
 
-    /// Adds an object gateway, and returns its spec. The ports must be free on the cluster's address.
+    /// Adds an object gateway with its guard, and returns its spec. The ports must be free on the cluster's address.
     ///
     /// A cluster in a network namespace is reached by the controllers through the same ports on loopback, which the caller forwards.
     ///
@@ -78,8 +79,9 @@ impl Ceph {
     /// If it does not start; the error includes the script's output.
     pub fn start_gateway(&self, port: u16, admin_port: u16) -> anyhow::Result<Value> {
         let ports = [port, admin_port].map(|port| port.to_string());
+        let guard = binary("rempart-s3-guard")?;
         let user = checked(
-            self.on_network(|| script("gateway", &self.dir).args(ports).output())?,
+            self.on_network(|| script("gateway", &self.dir).args(ports).arg(guard).output())?,
             "scripts/ceph gateway",
         )?;
         let key = serde_json::from_str::<Value>(&user)?["keys"][0].take();

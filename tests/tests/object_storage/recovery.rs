@@ -55,9 +55,30 @@ async fn wrong_settings_of_the_gateway_are_named() {
             .await;
         assert_eq!(status["openEndpoints"], open);
     }
+    // That daemon has no guard either, so an account gets no key until the gateway has one.
+    fixture.rempart("s3 create early --quota 1 --no-wait");
+    let is_refused = |problem: &Value| {
+        problem.as_str().is_some_and(|text| text.contains("early") && text.contains("has no guard"))
+    };
+    fixture
+        .gateway_status(|status| status["problems"].as_array().is_some_and(|all| all.iter().any(is_refused)))
+        .await;
+    assert!(!fixture.users().contains("$account") && fixture.status().contains("rempart-s3-guard"));
     fixture.connect(&json!({ "adminEndpoints": [closed, admin] }), "degraded").await;
+    until("the account", WAIT_TIMEOUT, || fixture.users().contains("$account")).await;
     // The second admin endpoint is enough.
     fixture.create_with_object("assets");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bucket_without_statistics_is_not_taken_for_missing() {
+    let fixture = Fixture::start(1).await;
+    fixture.create_with_object("assets");
+    let index = ["--pool", "default.rgw.buckets.index"];
+    let shards = fixture.ceph.run("rados", &[&index[..], &["ls"]].concat()).expect("a list");
+    let remove = [&index[..], &["rm"], &Vec::from_iter(shards.lines())].concat();
+    fixture.ceph.run("rados", &remove).expect("removed");
+    fixture.fails("alice", "s3 buckets assets", "try again");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,22 +1,25 @@
 //! `rempart-agent ceph gateway`: adds Ceph's object gateway (RGW) to a server of the cluster that `setup` has built.
 //!
-//! Each server runs two daemons, because RGW serves all its APIs on the same ports. One serves only S3, on all addresses. The other
-//! serves only the admin API, on the address of Ceph's own traffic. What the servers share is in the monitors' key-value store, so a
-//! further server needs no arguments. Every step can be repeated after a failure.
+//! Each server runs two daemons. One listens on loopback, behind the [`guard`] that serves S3 on all addresses. The other serves the
+//! admin API to the controllers, on the address of Ceph's own traffic. What the servers share is in the monitors' key-value store, so
+//! a further server needs no arguments. Every step can be repeated after a failure.
 
 mod certificates;
+mod daemon;
+mod guard;
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use self::certificates::{Identity, OwnCertificate};
-use super::server::{self, ADMIN_KEYRING, ServerConfig, give_to_ceph};
-use super::{MIN_REPLICAS, await_daemon, count_storage_servers, local_admin, report, systemd};
+use self::daemon::Daemon;
+use super::server::{self, ADMIN_KEYRING, ServerConfig};
+use super::{MIN_REPLICAS, count_storage_servers, local_admin, report};
 use crate::error::refuse;
 use crate::tool::ClusterAccess;
 use crate::{CephError, files};
@@ -25,6 +28,8 @@ use crate::{CephError, files};
 const RECORD_KEY: &str = "rempart/gateway";
 /// The port of the admin API, above those that OSDs use.
 const ADMIN_PORT: u16 = 7581;
+/// The port of the daemon behind the guard.
+const GUARDED_PORT: u16 = 7582;
 const ADMIN_USER: &str = "rempart";
 /// The pools, with their placement groups. With RGW's defaults, they would exceed Ceph's limit for a cluster of three disks.
 const POOLS: [(&str, &str); 6] = [
@@ -73,17 +78,15 @@ struct GatewayRecord {
     servers: BTreeMap<String, IpAddr>,
 }
 
-/// One of a server's two daemons.
-struct Daemon {
-    /// The cephx user ID, without the prefix `client.`.
-    id: String,
-    /// The listener, as an option of RGW's front end.
-    listener: String,
-    /// An address at which it accepts connections once it has started.
-    address: SocketAddr,
-    /// The name in its certificate.
-    subject: String,
-    options: &'static [(&'static str, &'static str)],
+#[derive(Deserialize)]
+struct User {
+    keys: Vec<UserKey>,
+}
+
+#[derive(Deserialize)]
+struct UserKey {
+    access_key: String,
+    secret_key: String,
 }
 
 /// Sets up this server's daemons, and returns the definition of the gateway for `rempart apply`.
@@ -93,29 +96,11 @@ pub(crate) fn run(arguments: &GatewayArguments, host: &str) -> Result<String, Ce
     let admin = local_admin();
     let mut record = merge(arguments, load_record(&admin)?)?;
     record.servers.insert(host.to_owned(), config.address);
-    let admin_address = SocketAddr::new(config.address, ADMIN_PORT);
-    let s3 = Daemon {
-        id: format!("rgw.{host}"),
-        listener: format!("ssl_port={}", record.port),
-        address: (Ipv4Addr::LOCALHOST, record.port).into(),
-        subject: record.host.clone(),
-        // Any region is accepted, because clients name theirs when they create a bucket.
-        options: &[("rgw_enable_apis", "s3"), ("rgw_relaxed_region_enforcement", "true")],
-    };
-    let admin_api = Daemon {
-        id: format!("rgw-admin.{host}"),
-        listener: format!("ssl_endpoint={admin_address}"),
-        address: admin_address,
-        subject: config.address.to_string(),
-        // Its access log would show secret keys, which the admin API takes in the query.
-        options: &[
-            ("rgw_enable_apis", "admin"),
-            ("debug_rgw", "0/0"),
-            ("debug_rgw_access", "0/0"),
-            ("rgw_thread_pool_size", "32"),
-        ],
-    };
-    [&s3, &admin_api].into_iter().try_for_each(Daemon::check_port)?;
+    let s3 = Daemon::behind_guard(host);
+    let admin_api = Daemon::for_controllers(host, config.address);
+    guard::check_port(record.port, &s3)?;
+    s3.check_port()?;
+    admin_api.check_port()?;
     if count_storage_servers(&admin)? < MIN_REPLICAS {
         refuse!(
             "Ceph accepts no data until a second server has a disk; add one with rempart-agent ceph setup first"
@@ -133,10 +118,12 @@ pub(crate) fn run(arguments: &GatewayArguments, host: &str) -> Result<String, Ce
         admin.ceph(&["osd", "pool", "application", "enable", &pool, "rgw"])?;
     }
     // This also creates the gateway's zone, for which two starting daemons would race.
-    let key = admin_key(&admin)?;
+    let key = user_key(&admin, ADMIN_USER, "users=*;buckets=*;metadata=read")?;
+    let guard_key = user_key(&admin, guard::USER, "users=read")?;
     report("Starting the gateway");
-    s3.start(&admin, &record.authority, record.own_certificate.as_ref().map(|own| &own.identity))?;
-    admin_api.start(&admin, &record.authority, None)?;
+    s3.start(&admin, &record.authority)?;
+    guard::start(&record, &s3, guard_key)?;
+    admin_api.start(&admin, &record.authority)?;
 
     if std::io::stdout().is_terminal() {
         return Ok(format!(
@@ -183,7 +170,9 @@ fn parse_url(url: &str) -> Result<(String, u16), CephError> {
         let lower = url.trim().to_ascii_lowercase();
         let authority = lower.strip_prefix("https://")?.trim_end_matches('/');
         let (host, port) = match authority.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')) {
-            Some((host, port)) => (host, port.parse().ok().filter(|port| ![0, ADMIN_PORT].contains(port))?),
+            Some((host, port)) => {
+                (host, port.parse().ok().filter(|port| ![0, ADMIN_PORT, GUARDED_PORT].contains(port))?)
+            }
             None => (authority, 443),
         };
         let ipv6 = host
@@ -195,7 +184,7 @@ fn parse_url(url: &str) -> Result<(String, u16), CephError> {
     };
     let Some(parsed) = parse() else {
         refuse!(
-            "--url must be like https://s3.example.eu or https://s3.example.eu:8443, without a path and not on port {ADMIN_PORT}"
+            "--url must be like https://s3.example.eu or https://s3.example.eu:8443, without a path and not on port {ADMIN_PORT} or {GUARDED_PORT}"
         );
     };
     Ok(parsed)
@@ -239,25 +228,23 @@ fn merge(arguments: &GatewayArguments, stored: Option<GatewayRecord>) -> Result<
     Ok(record)
 }
 
-/// Returns the key of the user with which the controllers call the admin API, which is created if necessary.
-fn admin_key(admin: &ClusterAccess) -> Result<Value, CephError> {
+/// Returns the key of one of Rempart's own users, which is created if necessary.
+fn user_key(admin: &ClusterAccess, uid: &str, capabilities: &str) -> Result<UserKey, CephError> {
     let users: Vec<String> =
         admin.call("radosgw-admin", &["user", "list"]).timeout(super::DAEMON_TIMEOUT).json()?;
-    let arguments: &[&str] = match users.iter().any(|user| user == ADMIN_USER) {
+    let arguments: &[&str] = match users.iter().any(|user| user == uid) {
         true => &["info"],
-        false => &["create", "--display-name=Rempart", "--caps=users=*;buckets=*;metadata=read"],
+        false => &["create", "--display-name=Rempart", "--caps", capabilities],
     };
-    let call = admin.call("radosgw-admin", &["user"]).arguments(arguments).arguments(&["--uid", ADMIN_USER]);
-    let mut user: Value = call.json()?;
-    let Some(key) = user.pointer_mut("/keys/0") else {
-        refuse!(
-            "the gateway's user {ADMIN_USER} has no key; add one: radosgw-admin key create --uid {ADMIN_USER}"
-        );
+    let user: User =
+        admin.call("radosgw-admin", &["user"]).arguments(arguments).arguments(&["--uid", uid]).json()?;
+    let Some(key) = user.keys.into_iter().next() else {
+        refuse!("the gateway's user {uid} has no key; add one: radosgw-admin key create --uid '{uid}'");
     };
-    Ok(key.take())
+    Ok(key)
 }
 
-fn definition(record: &GatewayRecord, key: &Value) -> Value {
+fn definition(record: &GatewayRecord, key: &UserKey) -> Value {
     let host = if record.host.contains(':') { format!("[{}]", record.host) } else { record.host.clone() };
     let port = if record.port == 443 { String::new() } else { format!(":{}", record.port) };
     let admin =
@@ -265,8 +252,8 @@ fn definition(record: &GatewayRecord, key: &Value) -> Value {
     let mut spec = json!({
         "endpoint": format!("https://{host}{port}"),
         "adminEndpoints": Vec::from_iter(admin),
-        "accessKeyId": key["access_key"],
-        "secretAccessKey": key["secret_key"],
+        "accessKeyId": key.access_key,
+        "secretAccessKey": key.secret_key,
         "adminCaCertificate": record.authority.chain,
     });
     let authority =
@@ -275,65 +262,6 @@ fn definition(record: &GatewayRecord, key: &Value) -> Value {
         value.into_iter().for_each(|value| spec[field] = json!(value));
     }
     json!({ "metadata": { "kind": "object-gateway", "name": "ceph" }, "spec": spec })
-}
-
-impl Daemon {
-    fn directory(&self) -> PathBuf {
-        PathBuf::from(format!("/var/lib/ceph/radosgw/ceph-{}", self.id))
-    }
-
-    /// Returns the file that describes the settings with which the daemon was last started.
-    fn stamp(&self) -> PathBuf {
-        self.directory().join("started-with")
-    }
-
-    /// Refuses a port that another program uses.
-    fn check_port(&self) -> Result<(), CephError> {
-        let is_own =
-            files::read(&self.stamp()).is_ok_and(|stamp| stamp.lines().next() == Some(&self.listener));
-        let port = self.address.port();
-        if !is_own && TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).is_err() {
-            refuse!("another program uses port {port} of this server; stop it, or put another port in --url");
-        }
-        Ok(())
-    }
-
-    /// Starts the daemon with `own` certificate, or one from `authority`. A running one is restarted only if its settings change.
-    fn start(
-        &self,
-        admin: &ClusterAccess,
-        authority: &Identity,
-        own: Option<&Identity>,
-    ) -> Result<(), CephError> {
-        let (directory, entity) = (self.directory(), format!("client.{}", self.id));
-        let settings = format!(
-            "{}\n{}\n{:?}\n{}",
-            self.listener,
-            self.subject,
-            self.options,
-            own.unwrap_or(authority).chain
-        );
-        if files::read(&self.stamp()).ok().as_ref() != Some(&settings) {
-            let capabilities = ["mon", "allow rw", "mgr", "allow rw", "osd", "allow rwx tag rgw *=*"];
-            let keyring =
-                admin.call("ceph", &["auth", "get-or-create", &entity]).arguments(&capabilities).run()?;
-            let identity = own.cloned().map_or_else(|| authority.issue(&self.subject), Ok)?;
-            let tls = directory.join("tls.pem");
-            files::create_directory(&directory, 0o700)?;
-            files::replace(&directory.join("keyring"), &keyring, 0o600)?;
-            files::replace(&tls, &format!("{}\n{}\n", identity.chain, identity.key), 0o600)?;
-            give_to_ceph(&directory)?;
-            let frontend = format!("beast {} ssl_certificate={}", self.listener, tls.display());
-            for (option, value) in self.options.iter().chain([&("rgw_frontends", frontend.as_str())]) {
-                // Ceph 16 does not know `debug_rgw_access`, but keeps it for the upgrade to a version that does.
-                admin.ceph(&["config", "set", &entity, option, value, "--force"])?;
-            }
-            systemd::stop("radosgw", &self.id)?;
-            files::replace(&self.stamp(), &settings, 0o600)?;
-        }
-        let unit = systemd::enable("radosgw", &self.id)?;
-        await_daemon(&unit, || Ok(TcpStream::connect(self.address).is_ok()))
-    }
 }
 
 #[cfg(test)]

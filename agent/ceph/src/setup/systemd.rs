@@ -1,4 +1,4 @@
-//! Starts Ceph's daemons through Debian's units.
+//! Starts Ceph's daemons through Debian's units, and the S3 guard through ours.
 
 use std::time::Duration;
 
@@ -11,19 +11,26 @@ const START_TIMEOUT: Duration = Duration::from_secs(180);
 /// Starts the daemon `ceph-KIND@ID` now and at every boot, and returns its unit. A running daemon is left alone.
 pub(super) fn enable(kind: &str, id: &str) -> Result<String, CephError> {
     let (unit, target) = (format!("ceph-{kind}@{id}.service"), format!("ceph-{kind}.target"));
-    // The units allow only a few starts in 30 minutes. This fails for a unit that is not loaded yet.
-    let _ = ToolCall::new("systemctl", &["reset-failed", &unit]).run();
-    ToolCall::new("systemctl", &["enable", "--quiet", "ceph.target", &target, &unit]).run()?;
-    ToolCall::new("systemctl", &["start", &unit]).timeout(START_TIMEOUT).run()?;
+    ToolCall::new("systemctl", &["enable", "--quiet", "ceph.target", &target]).run()?;
+    enable_unit(&unit)?;
     Ok(unit)
+}
+
+/// Starts a unit now and at every boot.
+pub(super) fn enable_unit(unit: &str) -> Result<(), CephError> {
+    // Ceph's units allow only a few starts in 30 minutes. This fails for a unit that is not loaded yet.
+    let _ = ToolCall::new("systemctl", &["reset-failed", unit]).run();
+    ToolCall::new("systemctl", &["enable", "--quiet", unit]).run()?;
+    ToolCall::new("systemctl", &["start", unit]).timeout(START_TIMEOUT).run().map(drop)
 }
 
 /// Stops the daemon `ceph-KIND@ID`, if it runs.
 pub(super) fn stop(kind: &str, id: &str) -> Result<(), CephError> {
-    ToolCall::new("systemctl", &["stop", &format!("ceph-{kind}@{id}.service")])
-        .timeout(START_TIMEOUT)
-        .run()
-        .map(drop)
+    stop_unit(&format!("ceph-{kind}@{id}.service"))
+}
+
+pub(super) fn stop_unit(unit: &str) -> Result<(), CephError> {
+    ToolCall::new("systemctl", &["stop", unit]).timeout(START_TIMEOUT).run().map(drop)
 }
 
 /// Returns whether systemd has given up restarting a unit.

@@ -55,8 +55,11 @@ fn gateway_serves_s3_and_the_admin_api_apart() {
     assert!(call(&servers[1], "adminCaCertificate", &create).contains(SECRET));
     await_redundancy(&servers[0], 3);
 
+    guards_of_two_servers_pass_the_tests_of_s3(&servers[0]);
+    gateway_of_the_last_release_gets_the_guard(&servers[2]);
+
     // Repeating the command restarts nothing, unless it brings a certificate.
-    let process = "systemctl show --value -p MainPID ceph-radosgw@rgw.server-1";
+    let process = "systemctl show --value -p MainPID ceph-radosgw@rgw.server-1 rempart-s3-guard";
     let before = servers[0].run(process);
     servers[0].run(&format!("{GATEWAY} >gateway.json"));
     for name in ["other", "s3"] {
@@ -84,6 +87,38 @@ fn gateway_serves_s3_and_the_admin_api_apart() {
     servers[1].show_disk(&disks[1], &disks[1]);
     servers[1].until("ss -Htln sport = 443 | grep -q .");
     assert_eq!(call_s3(&servers[0], 2, "/photos/a"), "precious");
+    // While its gateway is down, a guard refuses connections, so that clients turn to another server.
+    servers[1].run("systemctl stop ceph-radosgw@rgw.server-2");
+    assert!(call_s3(&servers[0], 2, "/photos/a").contains("ServiceUnavailable"));
+    servers[1].until("! ss -Htln sport = 443 | grep -q .");
+    servers[1].run("systemctl start ceph-radosgw@rgw.server-2");
+    servers[1].until("ss -Htln sport = 443 | grep -q .");
     let remaining = servers[0].run(&format!("{GATEWAY} --forget server-2 | jq -c .spec.adminEndpoints"));
-    assert_eq!(remaining, r#"["https://192.0.2.1:7581"]"#);
+    assert_eq!(remaining, r#"["https://192.0.2.1:7581","https://192.0.2.3:7581"]"#);
+}
+
+fn guards_of_two_servers_pass_the_tests_of_s3(server: &Server) {
+    // The certificate has only one name, so another port stands for the second server.
+    server.run(&format!(
+        r#"radosgw-admin user create --uid 'acme$account' --display-name acme --access-key ACME --secret-key secret >/dev/null
+           echo '192.0.2.1 s3.example.eu' >>/etc/hosts
+           nft 'add table nat; add chain nat out {{ type nat hook output priority -100; }}; add rule nat out tcp dport 444 dnat to 192.0.2.2:443'
+           jq -r .spec.caCertificate gateway.json >s3-authority.pem
+           export AWS_ENDPOINT_URL_S3=https://s3.example.eu OTHER_GUARD=https://s3.example.eu:444 AWS_CA_BUNDLE=s3-authority.pem
+           export AWS_ACCESS_KEY_ID=ACME AWS_SECRET_ACCESS_KEY=secret AWS_DEFAULT_REGION=eu-1
+           {}/test-tools/bin/current-boto3 {}/tests/tests/object_storage/guard.py Transfers Signatures Calls Conditions VersionedConditions"#,
+        rempart_lab::target_directory().display(),
+        rempart_lab::repository().display(),
+    ));
+}
+
+fn gateway_of_the_last_release_gets_the_guard(server: &Server) {
+    let released = rempart_lab::target_directory().join("released/de0ae4b2/rempart-agent");
+    server.run(&format!("REMPART_AGENT_HOST=server-3 REMPART_AGENT_ZONE=a REMPART_AGENT_CONTROLLERS=192.0.2.9:7443 {} ceph gateway >gateway.json", released.display()));
+    assert_eq!(call_s3(server, 3, "/photos/b -X PUT -H content-type:text/plain -d earlier"), "");
+    server.run(&format!("{GATEWAY} | cmp - gateway.json"));
+    assert_eq!(call_s3(server, 3, "/photos/b"), "earlier");
+    assert!(call_s3(server, 3, "/photos/b?renameObject= -X PUT").contains("NotImplemented"));
+    let exposed = server.run("ss -Htlnp | awk '/radosgw/ { print $4 }' | sort");
+    assert_eq!(exposed, "127.0.0.1:7582\n192.0.2.3:7581");
 }

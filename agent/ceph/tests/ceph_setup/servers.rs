@@ -64,7 +64,11 @@ impl Rack {
              tee etc/fstab etc/machine-id </dev/null
              echo {name} >etc/hostname
              echo '127.0.1.1 {name}' >>etc/hosts
-             install {program} usr/local/bin/rempart-agent",
+             install {program} usr/local/bin/rempart-agent
+             install {guard} usr/bin/
+             install -m 644 {repository}/packaging/systemd/rempart-s3-guard.service usr/lib/systemd/system/",
+            guard = rempart_lab::binary("rempart-s3-guard").expect("it is built").display(),
+            repository = rempart_lab::repository().display(),
             dir = dir.display(),
             program = env!("CARGO_BIN_EXE_rempart-ceph-commands"),
         ));
@@ -165,7 +169,8 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         if std::thread::panicking() && self.running.is_some() {
-            let logs = self.attempt("journalctl -n 25 -u 'ceph*'; timeout 20 ceph health detail", "");
+            let logs =
+                self.attempt("journalctl -n 25 -u 'ceph*' -u 'rempart*'; timeout 20 ceph health detail", "");
             eprintln!("--- {}\n{}", self.name, String::from_utf8_lossy(&logs.stdout));
         }
         self.cut_power();

@@ -68,6 +68,11 @@ impl Identity {
         Ok(Identity { chain: parameters.signed_by(&key, &issuer)?.pem(), key: key.serialize_pem() })
     }
 
+    /// Returns the chain and the key as one file.
+    pub(super) fn to_pem(&self) -> String {
+        format!("{}\n{}\n", self.chain, self.key)
+    }
+
     /// Checks that the first certificate belongs to the key, and is one for `host`.
     pub(super) fn check(&self, host: &str) -> Result<(), CephError> {
         let der = CertificateDer::from_pem_slice(self.chain.as_bytes()).ok();
