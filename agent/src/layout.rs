@@ -287,7 +287,7 @@ pub fn volume_of_file(path: &str) -> Option<(Uuid, bool)> {
     let (_, name) = path.rsplit_once("/volumes/")?;
     let (uid, suffix) = name.split_once(".qcow2")?;
     let is_overlay = suffix == OVERLAY_SUFFIX;
-    Some((Uuid::try_parse(uid).ok()?, is_overlay)).filter(|_| is_overlay || suffix.is_empty())
+    (is_overlay || suffix.is_empty()).then_some((Uuid::try_parse(uid).ok()?, is_overlay))
 }
 
 /// Returns the path of the overlay on the volume at `volume_file`.

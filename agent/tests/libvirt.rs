@@ -343,7 +343,7 @@ impl Fixture {
             self.expect_notification("return", || self.host.start_daemon());
             timed("usable again after", || self.await_return());
             self.check(&guest, true, None);
-            self.check(&crashed, false, Some(OffCause::Crashed).filter(|_| round == 0));
+            self.check(&crashed, false, (round == 0).then_some(OffCause::Crashed));
             // Events come over the new connection too.
             self.expect_notification("an event", || {
                 self.host.virsh(&["reset", &format!("rempart-{}", guest.uuid)])

@@ -155,7 +155,7 @@ impl Cluster {
         let (kind, home) = if namespace.is_empty() { ("Node", "default") } else { ("Service", namespace) };
         let now = now();
         let event = json!({
-            "metadata": { "name": format!("rempart.{:.32x}", Sha256::digest(format!("{uid} {version} {message}"))) },
+            "metadata": { "name": format!("rempart.{:.32}", hex::encode(Sha256::digest(format!("{uid} {version} {message}")))) },
             "involvedObject": { "apiVersion": "v1", "kind": kind, "namespace": namespace, "name": name, "uid": uid },
             "type": "Warning", "reason": reason, "message": message,
             "source": { "component": "rempart-cloud-controller" }, "firstTimestamp": now, "lastTimestamp": now,

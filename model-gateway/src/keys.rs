@@ -38,7 +38,7 @@ impl Keys {
             .trim()
             .split_once(' ')
             .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))?;
-        let digest = format!("{:x}", Sha256::digest(secret.trim()));
+        let digest = hex::encode(Sha256::digest(secret.trim()));
         Some(ApiKey { name: self.names_by_digest.borrow().get(&digest)?.clone(), digest })
     }
 

@@ -1,6 +1,6 @@
 module rempart/csi-sidecars
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	github.com/kubernetes-csi/csi-test/v5/cmd/csi-sanity

@@ -28,7 +28,7 @@ func newVolume(workspace, name, image string, sizeGB int) *schema.BlockStorage {
 		Spec:     schema.BlockStorageSpec{SizeGB: sizeGB, SkuRef: to(volumeSku)},
 	}
 	if image != "" {
-		volume.Spec.SourceImageRef = pointer(to(image))
+		volume.Spec.SourceImageRef = new(to(image))
 	}
 	return volume
 }
@@ -58,7 +58,7 @@ func newInstance(workspace, name, volume, nic string) *schema.Instance {
 		},
 	}
 	if nic != "" {
-		instance.Spec.PrimaryNicRef = pointer(to("nics/" + nic))
+		instance.Spec.PrimaryNicRef = new(to("nics/" + nic))
 	}
 	return instance
 }

@@ -1,6 +1,6 @@
 module rempart/go-client
 
-go 1.24.0
+go 1.27.0
 
 require github.com/eu-sovereign-cloud/go-sdk v0.4.3
 

@@ -134,6 +134,7 @@ func to(resource string) schema.Reference {
 	return schema.Reference{Resource: resource}
 }
 
+//go:fix inline
 func pointer[T any](value T) *T {
-	return &value
+	return new(value)
 }

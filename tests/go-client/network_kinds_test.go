@@ -116,7 +116,7 @@ func subnets(s session, workspace, network, name, table string) *kind[schema.Sub
 		remove: api.DeleteSubnet, removeIf: doIf(api.DeleteSubnetWithParams),
 		look:  func(r *schema.Subnet) look { return looked(ofNetworks(r.Metadata), &r.Labels, r.Status) },
 		made:  func() *schema.Subnet { return newSubnet(workspace, network, name, table) },
-		alter: func(r *schema.Subnet) { r.Spec.SkuRef = pointer(to("skus/N5K")) },
+		alter: func(r *schema.Subnet) { r.Spec.SkuRef = new(to("skus/N5K")) },
 		altered: func(r *schema.Subnet) bool {
 			return r.Spec.SkuRef != nil && r.Spec.SkuRef.Resource == "skus/N5K" && r.Status.Cidr.Ipv4 == "10.0.1.0/24"
 		},

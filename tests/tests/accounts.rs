@@ -160,7 +160,7 @@ async fn check_forged_tokens(lab: &Fixture, key: &AccountKey) {
         .expect("signed");
     lab.assert_on_all_controllers(&unnamed, 401, 401, "no kid").await;
     let header = Header { kid: Some("first".to_owned()), ..Header::new(Algorithm::HS256) };
-    let secret = EncodingKey::from_secret(key.x.as_bytes());
+    let secret = EncodingKey::from_secret(key.x.as_bytes()).expect("a key");
     let confused = jsonwebtoken::encode(&header, &claims(json!({})), &secret).expect("signed");
     lab.assert_on_all_controllers(&confused, 401, 401, "HS256 with the public key").await;
     let borrowed = lab.cluster.layout.token(ACCOUNT).expect("a token");

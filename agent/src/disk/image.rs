@@ -270,7 +270,7 @@ fn digest(mut file: &File) -> io::Result<String> {
     let mut chunk = vec![0; CHUNK_BYTES];
     loop {
         match file.read(&mut chunk)? {
-            0 => return Ok(format!("{:x}", hasher.finalize())),
+            0 => return Ok(hex::encode(hasher.finalize())),
             count => hasher.update(&chunk[..count]),
         }
     }

@@ -75,7 +75,7 @@ pub fn fingerprint(seed: &Seed) -> String {
     if seed.ignition {
         hasher.update("ignition");
     }
-    format!("{:x}", hasher.finalize())
+    hex::encode(hasher.finalize())
 }
 
 /// Returns the fingerprint stored in a seed file, or `None` if the file is missing or not ours.

@@ -101,7 +101,7 @@ impl TestHost {
     fn image(&self, content: &[u8]) -> (Blob, PathBuf) {
         let images = self.root.join("images");
         std::fs::create_dir(&images).unwrap();
-        let sha256 = Digest::parse(&format!("{:x}", Sha256::digest(content))).unwrap();
+        let sha256 = Digest::parse(&hex::encode(Sha256::digest(content))).unwrap();
         let file = images.join(format!("{sha256}.raw"));
         let (format, size_bytes) = (ImageFormat::Raw, content.len() as u64);
         (Blob { sha256, format, size_bytes, virtual_size_bytes: size_bytes }, file)

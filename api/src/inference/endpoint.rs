@@ -87,7 +87,7 @@ impl ApiKey {
     pub fn generate(name: &str) -> (ApiKey, String) {
         // Two version 4 UUIDs have 244 bits from a cryptographic generator.
         let secret = format!("sk-{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple());
-        (ApiKey { name: name.to_owned(), sha256: format!("{:x}", Sha256::digest(&secret)) }, secret)
+        (ApiKey { name: name.to_owned(), sha256: hex::encode(Sha256::digest(&secret)) }, secret)
     }
 }
 

@@ -143,7 +143,7 @@ impl Header {
             if !header.starts_with(b"VMAE") || header[8..24] != self.id || !has_valid_checksum(&header, 24) {
                 return Err(corrupt("the checksum of an extent does not match"));
             }
-            for entry in header[40..].chunks_exact(8).filter(|entry| entry[3] != 0) {
+            for entry in header[40..].as_chunks::<8>().0.iter().filter(|entry| entry[3] != 0) {
                 let (mask, id, cluster) = (number(entry, 0, 2), entry[3], number(entry, 4, 4));
                 let device =
                     self.devices.get(&id).filter(|device| cluster * CLUSTER_BYTES < device.size_bytes);

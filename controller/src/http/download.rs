@@ -17,7 +17,7 @@ use axum::http::{HeaderMap, StatusCode, header, response};
 use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use http_range_header::{EndPosition, StartPosition, parse_range_header};
+use http_range_header::{SyntacticallyCorrectRange, parse_range_header};
 use rempart_api::{ErrorCode, Kind, ProblemType, Urn};
 use rempart_model::canonical_tenant;
 
@@ -192,11 +192,10 @@ fn range_of_version(headers: &HeaderMap, tag: &str) -> Result<Option<(u64, u64)>
 /// Parses the range header into offset and length; length 0 means up to the end.
 fn range(headers: &HeaderMap) -> Option<(u64, u64)> {
     let parsed = parse_range_header(headers.get(header::RANGE)?.to_str().ok()?).ok()?;
-    let [range] = parsed.ranges[..] else { return None };
-    let StartPosition::Index(first) = range.start else { return None };
-    match range.end {
-        EndPosition::LastByte => Some((first, 0)),
-        EndPosition::Index(last) => Some((first, last.checked_sub(first)?.checked_add(1)?)),
+    match parsed.into_ranges()[..] {
+        [SyntacticallyCorrectRange::FromStart(first)] => Some((first, 0)),
+        [SyntacticallyCorrectRange::Indexed(first, last)] => Some((first, (last - first).checked_add(1)?)),
+        _ => None,
     }
 }
 

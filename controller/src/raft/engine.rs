@@ -23,7 +23,9 @@ impl openraft::RaftTypeConfig for TypeConfig {
     // Leaders are ordered by term and id, so two candidates of one term do not split the votes: the higher id wins.
     type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, u64>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = openraft::EntryPayload<Proposal, u64, openraft::BasicNode>;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<u64, openraft::BasicNode>;
+    type Payload = openraft::EntryPayload<Proposal, Membership>;
     type Entry = openraft::Entry<Self::LeaderId, Self::Payload>;
     type AsyncRuntime = Runtime;
     type Responder<T: OptionalSend + 'static> = ProposalResponder<T>;

@@ -28,7 +28,7 @@ use openraft::{
     errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
     network::RPCOption,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+        AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
@@ -121,30 +121,28 @@ struct AckedPrefix {
 
 impl AckedPrefix {
     /// Records the response to an append request. Returns `Err` if it shows that the peer lost acknowledged entries.
-    fn record(&mut self, sent: &SentRange, answer: &AppendEntriesResponse<TypeConfig>) -> Result<(), String> {
+    fn record(
+        &mut self,
+        sent: &AppendEntriesRequest<TypeConfig>,
+        answer: &AppendResult<TypeConfig>,
+    ) -> Result<(), String> {
         if self.vote != Some(sent.vote) {
             *self = Self { vote: Some(sent.vote), end: 0 };
         }
+        let start = sent.prev_log_id.map_or(0, |prev| prev.index + 1);
         match answer {
-            AppendEntriesResponse::Success => self.end = self.end.max(sent.end),
-            AppendEntriesResponse::Conflict if (1..=self.end).contains(&sent.start) => {
+            Ok(upto) => self.end = self.end.max(upto.map_or(0, |upto| upto.index + 1)),
+            Err(AppendError::Conflict { .. }) if (1..=self.end).contains(&start) => {
                 return Err(format!(
-                    "it had acknowledged all entries below {} but now lacks the entry before {}: it lost its disk and must \
+                    "it had acknowledged all entries below {} but now lacks the entry before {start}: it lost its disk and must \
                      rejoin as a new replica",
-                    self.end, sent.start
+                    self.end
                 ));
             }
             _ => {}
         }
         Ok(())
     }
-}
-
-/// The entries of an append request: the half-open range `start..end`, which may be empty.
-struct SentRange {
-    vote: Vote,
-    start: u64,
-    end: u64,
 }
 
 /// All peers, by id and address.
@@ -371,13 +369,11 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
         let is_heartbeat = request.entries.is_empty();
         // Heartbeats skip the voter check: a voter that lost its log may still learn the leader.
         let envelope = if is_heartbeat { Ok(Envelope::to(self.target)) } else { self.envelope() };
         let body = wire::encode_append(envelope.map_err(|why| unreachable(&why))?, &request);
-        let start = request.prev_log_id.map_or(0, |prev| prev.index + 1);
-        let sent = SentRange { vote: request.vote, start, end: start + request.entries.len() as u64 };
         if let Some(committed) = request.leader_commit {
             self.sent_commit_index.fetch_max(committed.index, Ordering::AcqRel);
         }
@@ -391,8 +387,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 client.append_entries(payload).await
             })
             .await?;
-        let answer = wire::decode_appended(&answer).map_err(|error| unreachable(&error))?;
-        let recorded = self.state.acked.lock().record(&sent, &answer);
+        let answer = wire::decode_appended(&answer, &request).map_err(|error| unreachable(&error))?;
+        let recorded = self.state.acked.lock().record(&request, &answer);
         recorded.map_err(|why| unreachable(&why))?;
         if !is_heartbeat {
             self.record_refusal(None);

@@ -85,7 +85,8 @@ impl raft_server::Raft for RaftService {
                 "this replica cannot apply its entries: its database is not accepting writes",
             ));
         }
-        answer(wire::encode_appended(self.node.raft().append_entries(call).await.map_err(stopped)?))
+        let last = call.last_log_id();
+        answer(wire::encode_appended(self.node.raft().append_entries(call).await.map_err(stopped)?, last))
     }
 
     async fn vote(&self, request: Request<Payload>) -> Result<Response<Payload>, Status> {

@@ -85,7 +85,7 @@ impl Timing {
             // While `apply` is stalled, each advance of the commit index takes one slot, and a full channel blocks all of openraft's
             // responses. New entries are rejected before that (`Node::is_held_up`).
             state_machine_channel_size: Some(1 << 16),
-            backoff: "100ms 200ms 400ms ..500ms".to_owned(),
+            backoff: Some("100ms 200ms 400ms ..500ms".to_owned()),
             ..openraft::Config::default()
         };
         config.validate().map_err(|error| StartError::Timing(error.to_string()))

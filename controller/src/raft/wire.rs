@@ -14,7 +14,7 @@ use std::io;
 
 use bytes::{Buf, BufMut, Bytes};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -108,8 +108,10 @@ struct VoteMessage {
     envelope: Envelope,
     vote: Ballot,
     last: Option<LogPosition>,
-    #[serde(default)]
+    /// Replicas of 0.5.0 read this instead of `transfer_from`.
     transfer: bool,
+    /// The leader that has asked for this election.
+    transfer_from: Option<Ballot>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -237,21 +239,28 @@ pub(super) fn decode_append(mut bytes: Bytes) -> io::Result<(Envelope, AppendEnt
     ))
 }
 
-pub(super) fn encode_appended(answer: AppendEntriesResponse<TypeConfig>) -> io::Result<Bytes> {
+/// Encodes the answer to a request that ends with the entry `last`.
+pub(super) fn encode_appended(answer: AppendResult<TypeConfig>, last: Option<LogId>) -> io::Result<Bytes> {
     encode(&match answer {
-        AppendEntriesResponse::Success => AppendReply::All,
-        AppendEntriesResponse::PartialSuccess(upto) => AppendReply::Upto(upto.map(Into::into)),
-        AppendEntriesResponse::Conflict => AppendReply::Conflict,
-        AppendEntriesResponse::HigherVote(vote) => AppendReply::HigherVote((&vote).into()),
+        Ok(upto) if upto == last => AppendReply::All,
+        Ok(upto) => AppendReply::Upto(upto.map(Into::into)),
+        Err(AppendError::Conflict { .. }) => AppendReply::Conflict,
+        Err(AppendError::HigherVote(vote)) => AppendReply::HigherVote((&vote).into()),
     })
 }
 
-pub(super) fn decode_appended(bytes: &[u8]) -> io::Result<AppendEntriesResponse<TypeConfig>> {
+pub(super) fn decode_appended(
+    bytes: &[u8],
+    request: &AppendEntriesRequest<TypeConfig>,
+) -> io::Result<AppendResult<TypeConfig>> {
     Ok(match decode(bytes)? {
-        AppendReply::All => AppendEntriesResponse::Success,
-        AppendReply::Upto(upto) => AppendEntriesResponse::PartialSuccess(upto.map(Into::into)),
-        AppendReply::Conflict => AppendEntriesResponse::Conflict,
-        AppendReply::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
+        AppendReply::All => Ok(request.last_log_id()),
+        AppendReply::Upto(upto) => Ok(upto.map(Into::into)),
+        AppendReply::Conflict => {
+            let impossible = || io::Error::new(io::ErrorKind::InvalidData, "conflict before the first entry");
+            Err(AppendError::Conflict { log_id: request.prev_log_id.ok_or_else(impossible)?, hint: None })
+        }
+        AppendReply::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
     })
 }
 
@@ -260,14 +269,15 @@ pub(super) fn encode_vote(to: u64, request: &VoteRequest<TypeConfig>) -> io::Res
         envelope: Envelope::to(to),
         vote: (&request.vote).into(),
         last: request.last_log_id.map(Into::into),
-        transfer: request.leadership_transfer,
+        transfer: request.leadership_transfer_from.is_some(),
+        transfer_from: request.leadership_transfer_from.as_ref().map(Into::into),
     })
 }
 
 pub(super) fn decode_vote(bytes: &[u8]) -> io::Result<(Envelope, VoteRequest<TypeConfig>)> {
-    let VoteMessage { envelope, vote, last, transfer } = decode(bytes)?;
+    let VoteMessage { envelope, vote, last, transfer_from, .. } = decode(bytes)?;
     let mut request = VoteRequest::new(vote.into(), last.map(Into::into));
-    request.leadership_transfer = transfer;
+    request.leadership_transfer_from = transfer_from.map(Into::into);
     Ok((envelope, request))
 }
 

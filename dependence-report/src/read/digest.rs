@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{BufReader, Read as _, Seek as _};
 use std::path::Path;
 
+use digest_io::IoWrapper;
 use sha2::{Digest as _, Sha256};
 
 /// The identity of a file.
@@ -32,7 +33,7 @@ pub(super) fn digest(path: &Path) -> std::io::Result<Digest> {
 
 /// Returns the SHA-256 and size of a stream.
 fn hash(from: &mut impl std::io::Read) -> std::io::Result<(String, u64)> {
-    let mut hasher = Sha256::new();
+    let mut hasher = IoWrapper(Sha256::new());
     let bytes = std::io::copy(from, &mut hasher)?;
-    Ok((hex::encode(hasher.finalize()), bytes))
+    Ok((hex::encode(hasher.0.finalize()), bytes))
 }

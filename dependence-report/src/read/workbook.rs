@@ -71,7 +71,7 @@ pub(super) fn read(
             Some((at, columns)) => {
                 let mut appearance = Appearance::read(&bytes, position);
                 if let Sheets::Xls(xls) = &workbook {
-                    let ranges = xls.worksheet_merge_cells(&sheet.name).unwrap_or_default();
+                    let ranges = xls.merge_cells_by_sheet_name(&sheet.name).unwrap_or_default();
                     let merged = ranges.iter().map(|range| {
                         ((u64::from(range.start.0) + 1, range.start.1 as usize), u64::from(range.end.0) + 1)
                     });

@@ -21,6 +21,10 @@ fn a_workbook_that_unpacks_beyond_the_limit_is_refused() {
     let text = "x".repeat(100_000);
     let shared = archive(&[
         (
+            "_rels/.rels",
+            r#"<Relationships><Relationship Type="a/relationships/officeDocument" Target="xl/workbook.xml"/></Relationships>"#,
+        ),
+        (
             "xl/workbook.xml",
             r#"<workbook><sheets><sheet name="A" sheetId="1" r:id="a"/></sheets></workbook>"#,
         ),

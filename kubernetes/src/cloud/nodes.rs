@@ -54,7 +54,7 @@ impl ReconcileRound<'_> {
 
     pub(super) async fn reconcile_node(&self, node: &mut Value) -> anyhow::Result<()> {
         let name = match text(node, "/spec/providerID") {
-            "" => Some(text(node, "/metadata/name")).filter(|_| has_taint(node, UNINITIALIZED)),
+            "" => has_taint(node, UNINITIALIZED).then(|| text(node, "/metadata/name")),
             _ => self.instance_name(node),
         };
         let Some(instance) = name.and_then(|name| self.inventory.get(Kind::Instance, name)) else {

@@ -94,7 +94,7 @@ pub(super) fn required<'a>(value: &'a str, field: &str) -> Result<&'a str, Statu
 pub(super) fn resource_name(name: &str) -> Result<String, Status> {
     Ok(match check_name(required(name, "name")?) {
         Ok(()) => name.to_owned(),
-        Err(_) => format!("csi-{:.40x}", Sha256::digest(name)),
+        Err(_) => format!("csi-{:.40}", hex::encode(Sha256::digest(name))),
     })
 }
 

@@ -41,7 +41,7 @@ pub struct Checksum(u128);
 impl Checksum {
     /// Adds the whole blocks that begin at `offset`. Each block of a disk must be added at most once.
     pub fn add(&mut self, offset: u64, blocks: &[u8]) {
-        for (offset, block) in (offset..).step_by(BLOCK_BYTES).zip(blocks.chunks_exact(BLOCK_BYTES)) {
+        for (offset, block) in (offset..).step_by(BLOCK_BYTES).zip(blocks.as_chunks::<BLOCK_BYTES>().0) {
             if !is_zero(block) {
                 self.0 ^= xxhash_rust::xxh3::xxh3_128_with_seed(block, offset);
             }

@@ -80,7 +80,7 @@ fn for_each_entry(
         if read_at(offset + done, &mut piece[..wanted])? < wanted {
             return refused("a table is truncated; is the file complete?");
         }
-        for word in piece[..wanted].chunks_exact(8) {
+        for word in piece[..wanted].as_chunks::<8>().0 {
             let word = word.iter().fold(0, |value: u64, byte| (value << 8) | u64::from(*byte));
             visit(word, read_at)?;
         }

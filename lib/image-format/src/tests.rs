@@ -138,7 +138,7 @@ fn repeated_table_references_do_not_amplify_reads() {
     let table = bytes.len().next_multiple_of(65536);
     bytes.resize(table + 65536, 0);
     let (offset, length) = (usize::try_from(offset).unwrap(), usize::try_from(length).unwrap());
-    for entry in bytes[offset..offset + length].chunks_exact_mut(8) {
+    for entry in bytes[offset..offset + length].as_chunks_mut::<8>().0 {
         entry.copy_from_slice(&(table as u64).to_be_bytes());
     }
     check(Format::Qcow2, &bytes, "L2 table is outside");

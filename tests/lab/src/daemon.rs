@@ -46,7 +46,8 @@ pub fn binary(name: &str) -> anyhow::Result<PathBuf> {
 fn own_directory() -> anyhow::Result<PathBuf> {
     let own = std::env::current_exe()?;
     let dir = own.parent().context("the path of this executable has no directory")?;
-    Ok(if dir.ends_with("deps") { dir.parent().unwrap_or(dir) } else { dir }.to_owned())
+    // A test program is in build/PACKAGE/HASH/out.
+    Ok(dir.ancestors().nth(4).filter(|_| dir.ends_with("out")).unwrap_or(dir).to_owned())
 }
 
 /// Returns a source file that changed after `binary` was built, according to cargo's dep-info file.

@@ -126,7 +126,7 @@ impl Writer {
         let (count, client) = (written.clone(), connect.clone());
         let task = tokio::spawn(async move {
             let mut pace = tokio::time::interval(std::time::Duration::from_millis(200));
-            for number in 0.. {
+            for number in 0..usize::MAX {
                 pace.tick().await;
                 let tenant = Urn::global(Kind::Tenant, &format!("{name}-{number}"));
                 let result = client().put(&tenant, &json!({ "spec": { "owners": ["alice"] } })).await;

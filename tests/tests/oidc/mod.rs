@@ -192,7 +192,7 @@ async fn check_forgeries(
     let n = public["n"].as_str().expect("its modulus");
     for secret in [n.to_owned(), public.to_string()] {
         let header = Header { kid: Some("r1".to_owned()), ..Header::new(Algorithm::HS256) };
-        let secret = EncodingKey::from_secret(secret.as_bytes());
+        let secret = EncodingKey::from_secret(secret.as_bytes()).expect("a key");
         let token = jsonwebtoken::encode(&header, &valid, &secret).expect("signed");
         lab.assert_refused(&token, "algorithm is not allowed", "HS256 with the public key").await;
     }

@@ -107,7 +107,8 @@ fn dhcp_replies_have_a_checksum_and_the_destination_that_the_client_needs() {
         assert_eq!((&header[16..], datagram[8 + 242]), (&destination.octets()[..], reply_kind));
         assert!(datagram.len() >= 8 + 300, "{length} bytes");
         let covered = [&header[12..], &[0, 17], &datagram[4..6], datagram, &[0]].concat();
-        let sum: u32 = covered.chunks_exact(2).map(|pair| u32::from(pair[0]) << 8 | u32::from(pair[1])).sum();
+        let sum: u32 =
+            covered.as_chunks::<2>().0.iter().map(|pair| u32::from(pair[0]) << 8 | u32::from(pair[1])).sum();
         assert_eq!(sum % 0xffff, 0, "the UDP checksum is wrong");
     }
 }

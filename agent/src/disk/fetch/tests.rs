@@ -110,7 +110,7 @@ fn fixture() -> Fixture {
     std::fs::create_dir(&records).unwrap();
     let bytes: Vec<u8> = (0..1_u32 << 18).flat_map(u32::to_le_bytes).collect();
     let blob = Blob {
-        sha256: Digest::parse(&format!("{:x}", Sha256::digest(&bytes))).unwrap(),
+        sha256: Digest::parse(&hex::encode(Sha256::digest(&bytes))).unwrap(),
         format: ImageFormat::Raw,
         size_bytes: bytes.len() as u64,
         virtual_size_bytes: bytes.len() as u64,

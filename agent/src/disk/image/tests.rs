@@ -18,7 +18,7 @@ fn fixture() -> Fixture {
 
 fn blob_of(bytes: &[u8], format: ImageFormat) -> Blob {
     Blob {
-        sha256: Digest::parse(&format!("{:x}", Sha256::digest(bytes))).unwrap(),
+        sha256: Digest::parse(&hex::encode(Sha256::digest(bytes))).unwrap(),
         format,
         size_bytes: bytes.len() as u64,
         virtual_size_bytes: bytes.len() as u64,

@@ -161,7 +161,8 @@ impl StreamHeader {
                 return Err(incomplete());
             }
             // The entries 0 and 1 stand for zeros.
-            listed += bytes.chunks_exact(4).filter(|entry| number(entry, 0, 4) > 1).count() as u64;
+            listed += bytes.as_chunks::<4>().0.iter().filter(|entry| u32::from_le_bytes(**entry) > 1).count()
+                as u64;
         }
         Ok(self.tables.map(|_| listed))
     }

@@ -62,7 +62,7 @@ fn yaml(text: &str) -> std::result::Result<Vec<Value>, String> {
     // Keep "n", "off", "1_000" and "007" as strings: a network may have such a name.
     let options = serde_saphyr::options! {
         strict_booleans: true,
-        underscored_numbers_as_strings: true,
+        allow_numeric_underscores: false,
         leading_zero_numbers_as_strings: true,
         budget: budget,
     };

@@ -105,8 +105,6 @@ fn write_sparse(mut decoder: impl Read, target: &mut File, max_bytes: u64) -> Re
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write as _;
-
     use super::*;
     use crate::commands::image::content::Content;
 

@@ -59,19 +59,22 @@ fn an_append_has_golden_bytes() {
 
 #[test]
 fn every_response_round_trips() {
-    let appended = [
-        AppendEntriesResponse::Success,
-        AppendEntriesResponse::PartialSuccess(Some(log_id(1, 2, 3))),
-        AppendEntriesResponse::PartialSuccess(None),
-        AppendEntriesResponse::Conflict,
-        AppendEntriesResponse::HigherVote(vote()),
-    ];
-    for answer in appended {
-        assert_eq!(decode_appended(&encode_appended(answer.clone()).unwrap()).unwrap(), answer);
+    let sent = request(vec![Entry { log_id: log_id(4, 2, 9), payload: EntryPayload::Blank }]);
+    let conflict = AppendError::Conflict { log_id: sent.prev_log_id.unwrap(), hint: None };
+    for (answer, text) in [
+        (Ok(sent.last_log_id()), r#""all""#),
+        (Ok(Some(log_id(1, 2, 3))), r#"{"upto":[1,2,3]}"#),
+        (Ok(None), r#"{"upto":null}"#),
+        (Err(conflict), r#""conflict""#),
+        (Err(AppendError::HigherVote(vote())), r#"{"higher_vote":"#),
+    ] {
+        let bytes = encode_appended(answer.clone(), sent.last_log_id()).unwrap();
+        assert!(bytes.starts_with(text.as_bytes()), "{bytes:?}");
+        assert_eq!(decode_appended(&bytes, &sent).unwrap(), answer);
     }
 
     let mut request = VoteRequest::new(vote(), Some(log_id(1, 2, 3)));
-    request.leadership_transfer = true;
+    request.leadership_transfer_from = Some(vote());
     assert_eq!(decode_vote(&encode_vote(3, &request).unwrap()).unwrap(), (Envelope::to(3), request));
     let voted = VoteResponse::new(vote(), None, true);
     assert_eq!(decode_voted(&encode_voted(&voted).unwrap()).unwrap(), voted);

@@ -7,7 +7,7 @@ use zip::ZipArchive;
 /// Returns the text of a file in a ZIP archive.
 pub(super) fn member(file: &[u8], name: &str) -> Option<String> {
     let mut zip = ZipArchive::new(Cursor::new(file)).ok()?;
-    let name = zip.file_names().find(|own| own.eq_ignore_ascii_case(name))?.to_owned();
+    let name = zip.file_names().flatten().find(|own| own.eq_ignore_ascii_case(name))?.into_owned();
     read_to_string(zip.by_name(&name).ok()?).ok()
 }
 

@@ -35,7 +35,7 @@ pub(crate) fn document(
     format: Format,
     boot: &IndexHeader,
 ) -> io::Result<Vec<u8>> {
-    let mut xml = Writer::new_with_indent(Vec::new(), b' ', 2);
+    let mut xml = Writer::new_with_indent(Vec::new(), ' ', 2);
     parent(&mut xml, "domain", &[("type", "kvm")], |xml| {
         leaf(xml, "name", &[], &instance.name)?;
         leaf(xml, "memory", &[("unit", "MiB")], &instance.memory_mib.to_string())?;

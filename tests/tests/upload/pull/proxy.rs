@@ -12,9 +12,12 @@ const PUBLIC: &str = "11.0.0.1";
 async fn serve_with_tls(mirror: Arc<Mirror>) -> String {
     let own = rcgen::generate_simple_self_signed(["mirror.example".to_owned()]).expect("a certificate");
     let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
-    let config = rustls::ServerConfig::builder()
-        .with_no_client_auth()
-        .with_single_cert(vec![own.cert.der().clone()], key);
+    let config =
+        rustls::ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .expect("versions")
+            .with_no_client_auth()
+            .with_single_cert(vec![own.cert.der().clone()], key);
     let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config.expect("they match")));
     let listener = tokio::net::TcpListener::bind((PUBLIC, 443)).await.expect("a port");
     tokio::spawn(async move {

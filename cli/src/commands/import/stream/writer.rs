@@ -93,7 +93,7 @@ impl BlockWriter {
 
     /// Takes whole blocks.
     pub(in crate::commands::import) fn write(&mut self, offset: u64, blocks: &[u8]) -> Result<()> {
-        for (offset, block) in (offset..).step_by(BLOCK_BYTES).zip(blocks.chunks_exact(BLOCK_BYTES)) {
+        for (offset, block) in (offset..).step_by(BLOCK_BYTES).zip(blocks.as_chunks::<BLOCK_BYTES>().0) {
             if offset >= self.size_bytes || is_zero(block) {
                 self.write_zeroes(offset..offset + BLOCK_BYTES as u64)?;
                 continue;

@@ -229,7 +229,7 @@ fn edit_check(frontend: &mut Frontend, change: &HealthCheckChange) {
     check.retry = change.retry.unwrap_or(check.retry);
     check.port = change.port.or(check.port).filter(|port| *port != 0);
     let is_kept = can_check(frontend.protocol, &check) || old.is_some_and(|old| old.port.is_none());
-    frontend.target.health_check = Some(check).filter(|_| is_kept && !change.off);
+    frontend.target.health_check = (is_kept && !change.off).then_some(check);
 }
 
 /// Applies a field of a request in which an empty text removes the setting.
