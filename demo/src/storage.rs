@@ -13,7 +13,8 @@ use std::thread::JoinHandle;
 use anyhow::{Context as _, anyhow};
 use clap::ValueEnum;
 use rempart_lab::{
-    Ceph, ExternalNetwork, Forwarder, Hypervisor, Layout, StorageNetwork, free_port, write_secret,
+    Ceph, CephRelease, ExternalNetwork, Forwarder, Hypervisor, Layout, StorageNetwork, free_port,
+    write_secret,
 };
 use serde_json::{Value, json};
 
@@ -70,7 +71,7 @@ pub(crate) fn start_ceph(dir: &Path) -> anyhow::Result<StartingCeph> {
     let ceph_dir = dir.join(CEPH_DIR);
     let (definition, gateway_ports) = (dir.join(GATEWAY_FILE), [free_port()?, free_port()?]);
     let cluster = std::thread::spawn(move || {
-        let ceph = ManuallyDrop::new(handle.start_ceph(&ceph_dir)?);
+        let ceph = ManuallyDrop::new(handle.start_ceph(&ceph_dir, CephRelease::ForGateway)?);
         let spec = ceph.start_gateway(gateway_ports[0], gateway_ports[1])?;
         let gateway = json!({ "metadata": { "kind": "object-gateway", "name": "ceph" }, "spec": spec });
         write_secret(&definition, &format!("{gateway:#}"))?;

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use rempart_api::client::Client;
 use rempart_api::{Kind, Urn};
-use rempart_lab::Ceph;
+use rempart_lab::{Ceph, CephRelease};
 use rempart_tests::{Cluster, WAIT_TIMEOUT, repository, stdout_of, tenant_command, until, until_some};
 use serde_json::{Value, json};
 
@@ -54,7 +54,7 @@ impl Fixture {
         let dir = tempfile::tempdir().expect("a directory");
         let ceph_dir = dir.path().join("ceph");
         let starting = std::thread::spawn(move || {
-            let ceph = Ceph::start(&ceph_dir).expect("a cluster");
+            let ceph = Ceph::start(&ceph_dir, CephRelease::ForGateway).expect("a cluster");
             let spec = ceph.start_gateway(7580, 7581).expect("a gateway");
             (ceph, spec)
         });

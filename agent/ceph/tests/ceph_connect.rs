@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use rempart_ceph::{CephError, CephPool, ConnectArguments, Health, connect};
-use rempart_lab::Ceph;
+use rempart_lab::{Ceph, CephRelease};
 use rustix::process::Signal;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -22,7 +22,7 @@ struct TestCluster {
 impl TestCluster {
     fn start() -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        Self { ceph: Ceph::start(&dir.path().join("ceph")).expect("a cluster"), dir }
+        Self { ceph: Ceph::start(&dir.path().join("ceph"), CephRelease::Installed).expect("a cluster"), dir }
     }
 
     fn path(&self, name: &str) -> PathBuf {

@@ -13,6 +13,15 @@ use crate::files::repository;
 use crate::forwarder::in_namespace;
 use crate::hypervisor::checked;
 
+/// The release of Ceph that a cluster runs.
+#[derive(Debug, Clone, Copy)]
+pub enum CephRelease {
+    /// That of this system's packages.
+    Installed,
+    /// One that a new object gateway can have (`scripts/ceph-root`).
+    ForGateway,
+}
+
 /// A running cluster with the pool `rbd`. Dropping it kills its daemons.
 pub struct Ceph {
     dir: PathBuf,
@@ -25,18 +34,24 @@ impl Ceph {
     ///
     /// # Errors
     /// If it does not start; the error includes the script's output.
-    pub fn start(dir: &Path) -> anyhow::Result<Ceph> {
+    pub fn start(dir: &Path, release: CephRelease) -> anyhow::Result<Ceph> {
         let [.., high, middle, low] = uuid::Uuid::now_v7().into_bytes();
-        Ceph::start_at(dir, None, &format!("127.{}.{middle}.{}", high | 128, low % 254 + 1))
+        Ceph::start_at(dir, None, &format!("127.{}.{middle}.{}", high | 128, low % 254 + 1), release)
     }
 
     /// Starts a cluster in `dir` that listens on `address`, in the given network namespace or else the caller's.
     ///
     /// # Errors
     /// If it does not start; the error includes the script's output.
-    pub fn start_at(dir: &Path, namespace: Option<PathBuf>, address: &str) -> anyhow::Result<Ceph> {
+    pub fn start_at(
+        dir: &Path,
+        namespace: Option<PathBuf>,
+        address: &str,
+        release: CephRelease,
+    ) -> anyhow::Result<Ceph> {
+        let root = matches!(release, CephRelease::ForGateway).then(ceph_root).transpose()?;
         let ceph = Ceph { dir: dir.to_owned(), namespace };
-        checked(ceph.on_network(|| script("up", dir).arg(address).output())?, "scripts/ceph up")?;
+        checked(ceph.on_network(|| script("up", dir).arg(address).args(root).output())?, "scripts/ceph up")?;
         Ok(ceph)
     }
 
@@ -106,9 +121,7 @@ impl Ceph {
     /// # Errors
     /// If the command fails.
     pub fn run(&self, program: &str, arguments: &[&str]) -> anyhow::Result<String> {
-        let output = self.on_network(|| {
-            Command::new(program).arg("-c").arg(self.dir.join("ceph.conf")).args(arguments).output()
-        })?;
+        let output = self.on_network(|| script("run", &self.dir).arg(program).args(arguments).output())?;
         checked(output, &format!("{program} {}", arguments.join(" ")))
     }
 
@@ -129,6 +142,15 @@ impl Ceph {
             None => work(),
         }
     }
+}
+
+/// Returns the directory whose `usr` has a Ceph for new object gateways. It is downloaded on first use.
+///
+/// # Errors
+/// If the download fails.
+pub fn ceph_root() -> anyhow::Result<PathBuf> {
+    let output = Command::new(repository().join("scripts/ceph-root")).output()?;
+    Ok(checked(output, "scripts/ceph-root")?.trim().into())
 }
 
 fn script(verb: &str, dir: &Path) -> Command {

@@ -17,7 +17,7 @@ mod shared_fixture;
 mod storage_network;
 mod wait;
 
-pub use ceph::Ceph;
+pub use ceph::{Ceph, CephRelease, ceph_root};
 pub use cluster::{Cluster, Controller, Layout, free_port};
 pub use daemon::{Daemon, binary, metrics, process_tree, pss_kib, run};
 pub use external_network::{ExternalNetwork, POOL, ROUTER};

@@ -8,7 +8,7 @@
 use std::mem::ManuallyDrop;
 use std::path::{Path, PathBuf};
 
-use crate::ceph::Ceph;
+use crate::ceph::{Ceph, CephRelease};
 use crate::external_network::{ExternalNetwork, create_bridged_namespace, ip, remove_namespace};
 use crate::forwarder::{Forwarder, in_namespace};
 
@@ -51,8 +51,8 @@ impl StorageNetwork {
     ///
     /// # Errors
     /// If it does not start.
-    pub fn start_ceph(&self, dir: &Path) -> anyhow::Result<Ceph> {
-        Ceph::start_at(dir, Some(self.namespace.clone()), Self::CEPH_ADDRESS)
+    pub fn start_ceph(&self, dir: &Path, release: CephRelease) -> anyhow::Result<Ceph> {
+        Ceph::start_at(dir, Some(self.namespace.clone()), Self::CEPH_ADDRESS, release)
     }
 
     /// Returns the address of host `number`.

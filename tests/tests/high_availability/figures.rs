@@ -37,7 +37,8 @@ async fn many_simulated_guests() {
 async fn fail_over_simulated_guests(settings: &[(&'static str, &str)]) {
     let dir = tempfile::Builder::new().prefix("rp").tempdir_in("/tmp").expect("a temporary directory");
     let storage = StorageNetwork::create(dir.path()).expect("a network");
-    let ceph = storage.start_ceph(&dir.path().join("ceph")).expect("a cluster");
+    let ceph =
+        storage.start_ceph(&dir.path().join("ceph"), rempart_lab::CephRelease::Installed).expect("a cluster");
     let cluster = Cluster::start_with(&dir.path().join("c"), 3, settings).await.expect("a cluster");
     let (controllers, pooled) = (cluster.layout.internal_addresses(), fleet_directory());
     // Only their network namespaces are used.

@@ -70,7 +70,9 @@ impl CephNetwork {
     pub(crate) async fn with_hosts(hosts: usize, replicas: usize) -> (CephNetwork, Fixture) {
         let dir = tempfile::tempdir().expect("a directory");
         let storage = StorageNetwork::create(dir.path()).expect("a network");
-        let ceph = storage.start_ceph(&dir.path().join("ceph")).expect("a cluster");
+        let ceph = storage
+            .start_ceph(&dir.path().join("ceph"), rempart_lab::CephRelease::Installed)
+            .expect("a cluster");
         let forwarders = RefCell::new(Vec::new());
         let fixture = Fixture::open_hosts(hosts, replicas, |agent, dir| {
             let (namespace, position) =

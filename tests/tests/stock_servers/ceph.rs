@@ -19,7 +19,8 @@ spec: {iops: 500, minVolumeSize: 1, type: remote-durable}
 /// Starts a cluster on the servers' network, and connects them as the manual describes.
 pub(super) fn connect(servers: &mut StockServers) {
     let dir = servers.path("ceph");
-    let ceph = Ceph::start_at(&dir, None, &format!("{NETWORK}.254")).expect("a cluster");
+    let ceph = Ceph::start_at(&dir, None, &format!("{NETWORK}.254"), rempart_lab::CephRelease::Installed)
+        .expect("a cluster");
     let conf = ceph.run("ceph", &["config", "generate-minimal-conf"]).expect("a configuration");
     servers.ceph = Some(ceph);
     for server in SERVERS {

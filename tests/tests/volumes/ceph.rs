@@ -18,7 +18,11 @@ pub(super) struct CephStorage {
 impl CephStorage {
     pub(super) async fn start(lab: &Lab) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
-        let storage = Self { cluster: Ceph::start(&dir.path().join("ceph")).expect("a cluster"), _dir: dir };
+        let storage = Self {
+            cluster: Ceph::start(&dir.path().join("ceph"), rempart_lab::CephRelease::Installed)
+                .expect("a cluster"),
+            _dir: dir,
+        };
         let sku = Urn::in_tenant(Kind::StorageSku, "public", "seca.le500");
         let spec = lab.operator.get(&sku).await.expect("it exists").spec;
         let body = json!({ "spec": spec, "extensions": { "rempart.storage/pool": "ceph" } });

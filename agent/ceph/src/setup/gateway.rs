@@ -9,7 +9,7 @@ mod daemon;
 mod guard;
 
 use std::collections::BTreeMap;
-use std::io::IsTerminal as _;
+use std::io::{IsTerminal as _, Write as _};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
@@ -26,6 +26,8 @@ use crate::{CephError, files};
 
 /// The key of [`GatewayRecord`] in the monitors' store.
 const RECORD_KEY: &str = "rempart/gateway";
+/// The oldest release of Ceph for a new gateway. Earlier ones keep, and count, every part of an upload that a client sends twice.
+const MIN_RELEASE: u32 = 18;
 /// The port of the admin API, above those that OSDs use.
 const ADMIN_PORT: u16 = 7581;
 /// The port of the daemon behind the guard.
@@ -78,6 +80,13 @@ struct GatewayRecord {
     servers: BTreeMap<String, IpAddr>,
 }
 
+/// The output of `ceph versions`.
+#[derive(Deserialize)]
+struct Versions {
+    /// The number of running daemons, by a text such as `ceph version 18.2.7 (...) reef (stable)`.
+    overall: BTreeMap<String, u32>,
+}
+
 #[derive(Deserialize)]
 struct User {
     keys: Vec<UserKey>,
@@ -94,7 +103,9 @@ pub(crate) fn run(arguments: &GatewayArguments, host: &str) -> Result<String, Ce
     let config = check_prerequisites(host)?;
     let _lock = files::lock(Path::new(server::CONFIG_DIR))?;
     let admin = local_admin();
-    let mut record = merge(arguments, load_record(&admin)?)?;
+    let stored = load_record(&admin)?;
+    check_release(&admin, stored.is_none())?;
+    let mut record = merge(arguments, stored)?;
     record.servers.insert(host.to_owned(), config.address);
     let s3 = Daemon::behind_guard(host);
     let admin_api = Daemon::for_controllers(host, config.address);
@@ -150,6 +161,22 @@ fn check_prerequisites(host: &str) -> Result<ServerConfig, CephError> {
         refuse!("radosgw is not installed; run: apt install --no-install-recommends radosgw");
     }
     Ok(config)
+}
+
+/// Refuses a new gateway while any daemon of the cluster is too old. An existing one still needs its guard and its certificates.
+fn check_release(admin: &ClusterAccess, is_new: bool) -> Result<(), CephError> {
+    let Versions { overall } = admin.query(&["versions"])?;
+    let releases = overall.keys().filter_map(|text| text.split([' ', '.']).nth(2)?.parse::<u32>().ok());
+    let Some(oldest) = releases.min().filter(|oldest| *oldest < MIN_RELEASE) else { return Ok(()) };
+    let advice = format!(
+        "Ceph {oldest} charges tenants for data that they cannot see or delete; upgrade all its servers to Debian 13 \
+         (docs/operating/ceph.md#upgrade-to-ceph-18)"
+    );
+    if is_new {
+        refuse!("a new gateway needs Ceph {MIN_RELEASE} or later. {advice}");
+    }
+    let _ = writeln!(std::io::stderr(), "Warning: {advice}");
+    Ok(())
 }
 
 fn load_record(admin: &ClusterAccess) -> Result<Option<GatewayRecord>, CephError> {

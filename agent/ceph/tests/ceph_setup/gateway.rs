@@ -3,7 +3,7 @@
 use super::servers::Rack;
 use super::{Server, assert_refused, await_redundancy, set_up};
 
-const GATEWAY: &str = "rempart-agent ceph gateway";
+pub(super) const GATEWAY: &str = "rempart-agent ceph gateway";
 const SECRET: &str = "a-secret-that-no-log-may-show";
 
 /// Sends a request with the admin key of `gateway.json`, and returns the response.
@@ -15,7 +15,7 @@ fn call(server: &Server, authority: &str, request: &str) -> String {
     ))
 }
 
-fn call_s3(server: &Server, number: usize, request: &str) -> String {
+pub(super) fn call_s3(server: &Server, number: usize, request: &str) -> String {
     call(
         server,
         "caCertificate",
@@ -28,6 +28,7 @@ fn call_s3(server: &Server, number: usize, request: &str) -> String {
 fn gateway_serves_s3_and_the_admin_api_apart() {
     let mut rack = Rack::new();
     let mut servers: Vec<Server> = (1..=3).map(|number| rack.install(number)).collect();
+    servers.iter_mut().for_each(Server::upgrade);
     let disks: Vec<String> = servers.iter().map(|server| rack.plug_disk(server, "/dev/sdb")).collect();
     assert_refused(&servers[0], GATEWAY, "", "has no monitor");
     set_up(&servers);
@@ -55,8 +56,8 @@ fn gateway_serves_s3_and_the_admin_api_apart() {
     assert!(call(&servers[1], "adminCaCertificate", &create).contains(SECRET));
     await_redundancy(&servers[0], 3);
 
+    create_account(&servers[0]);
     guards_of_two_servers_pass_the_tests_of_s3(&servers[0]);
-    gateway_of_the_last_release_gets_the_guard(&servers[2]);
 
     // Repeating the command restarts nothing, unless it brings a certificate.
     let process = "systemctl show --value -p MainPID ceph-radosgw@rgw.server-1 rempart-s3-guard";
@@ -94,31 +95,33 @@ fn gateway_serves_s3_and_the_admin_api_apart() {
     servers[1].run("systemctl start ceph-radosgw@rgw.server-2");
     servers[1].until("ss -Htln sport = 443 | grep -q .");
     let remaining = servers[0].run(&format!("{GATEWAY} --forget server-2 | jq -c .spec.adminEndpoints"));
-    assert_eq!(remaining, r#"["https://192.0.2.1:7581","https://192.0.2.3:7581"]"#);
+    assert_eq!(remaining, r#"["https://192.0.2.1:7581"]"#);
 }
 
-fn guards_of_two_servers_pass_the_tests_of_s3(server: &Server) {
-    // The certificate has only one name, so another port stands for the second server.
+/// Creates the user `acme$account`, which [`python`] uses on this server.
+pub(super) fn create_account(server: &Server) {
+    server.run(
+        "radosgw-admin user create --uid 'acme$account' --display-name acme --access-key ACME --secret-key secret >/dev/null
+         echo '192.0.2.1 s3.example.eu' >>/etc/hosts
+         jq -r .spec.caCertificate gateway.json >s3-authority.pem",
+    );
+}
+
+/// Runs a script of `tests/tests/object_storage` with a current boto3.
+pub(super) fn python(server: &Server, script_and_arguments: &str) -> String {
     server.run(&format!(
-        r#"radosgw-admin user create --uid 'acme$account' --display-name acme --access-key ACME --secret-key secret >/dev/null
-           echo '192.0.2.1 s3.example.eu' >>/etc/hosts
-           nft 'add table nat; add chain nat out {{ type nat hook output priority -100; }}; add rule nat out tcp dport 444 dnat to 192.0.2.2:443'
-           jq -r .spec.caCertificate gateway.json >s3-authority.pem
-           export AWS_ENDPOINT_URL_S3=https://s3.example.eu OTHER_GUARD=https://s3.example.eu:444 AWS_CA_BUNDLE=s3-authority.pem
-           export AWS_ACCESS_KEY_ID=ACME AWS_SECRET_ACCESS_KEY=secret AWS_DEFAULT_REGION=eu-1
-           {}/test-tools/bin/current-boto3 {}/tests/tests/object_storage/guard.py Transfers Signatures Calls Conditions VersionedConditions"#,
+        "export AWS_ENDPOINT_URL_S3=https://s3.example.eu OTHER_GUARD=https://s3.example.eu:444 AWS_CA_BUNDLE=s3-authority.pem
+         export AWS_ACCESS_KEY_ID=ACME AWS_SECRET_ACCESS_KEY=secret AWS_DEFAULT_REGION=eu-1
+         {}/test-tools/bin/current-boto3 {}/tests/tests/object_storage/{script_and_arguments}",
         rempart_lab::target_directory().display(),
         rempart_lab::repository().display(),
-    ));
+    ))
 }
 
-fn gateway_of_the_last_release_gets_the_guard(server: &Server) {
-    let released = rempart_lab::target_directory().join("released/de0ae4b2/rempart-agent");
-    server.run(&format!("REMPART_AGENT_HOST=server-3 REMPART_AGENT_ZONE=a REMPART_AGENT_CONTROLLERS=192.0.2.9:7443 {} ceph gateway >gateway.json", released.display()));
-    assert_eq!(call_s3(server, 3, "/photos/b -X PUT -H content-type:text/plain -d earlier"), "");
-    server.run(&format!("{GATEWAY} | cmp - gateway.json"));
-    assert_eq!(call_s3(server, 3, "/photos/b"), "earlier");
-    assert!(call_s3(server, 3, "/photos/b?renameObject= -X PUT").contains("NotImplemented"));
-    let exposed = server.run("ss -Htlnp | awk '/radosgw/ { print $4 }' | sort");
-    assert_eq!(exposed, "127.0.0.1:7582\n192.0.2.3:7581");
+pub(super) fn guards_of_two_servers_pass_the_tests_of_s3(server: &Server) {
+    // The certificate has only one name, so another port stands for the second server.
+    server.run(
+        "nft 'add table nat; add chain nat out { type nat hook output priority -100; }; add rule nat out tcp dport 444 dnat to 192.0.2.2:443'",
+    );
+    python(server, "guard.py Transfers Signatures Calls Conditions VersionedConditions");
 }

@@ -2,6 +2,7 @@
 //! disk and of a server. An image written at the start must stay readable.
 
 mod gateway;
+mod old_gateway;
 mod servers;
 
 use servers::{Rack, Server};
@@ -33,7 +34,7 @@ fn follow(heading: &str, servers: &[Server]) {
 
 fn set_up(servers: &[Server]) {
     follow("Set up a cluster", servers);
-    if servers[0].run("cat /etc/debian_version").starts_with("13.") {
+    if servers[0].run("ceph --version").contains(" 18.") {
         follow("Versions", servers);
     }
 }

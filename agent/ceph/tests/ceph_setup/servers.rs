@@ -1,7 +1,7 @@
 //! Servers with systemd and spare disks: containers on an overlay of this computer's root, with loop devices.
 //!
-//! They can reach only each other, and each sees only its own disks. Everything they write is in a tmpfs. `REMPART_SERVER_ROOT`
-//! selects another root directory, such as that of a later Debian release.
+//! They can reach only each other, and each sees only its own disks. Everything they write is in a tmpfs. A server
+//! gets Debian 13's Ceph and systemd by having its `/usr` replaced.
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -38,7 +38,7 @@ impl Rack {
             r#"mount -t tmpfs -o size=12g tmpfs {at}
                cd {at}
                mkdir base
-               mount -o bind,ro "${{REMPART_SERVER_ROOT:-/}}" base
+               mount -o bind,ro / base
                : >switch
                unshare --net=switch ip link add lan up type bridge"#
         ));
@@ -63,16 +63,11 @@ impl Rack {
              rm -rf etc/systemd/system/*.wants etc/ceph/ceph.* var/lib/ceph/{{mon,mgr,osd}}/* var/lib/rempart
              tee etc/fstab etc/machine-id </dev/null
              echo {name} >etc/hostname
-             echo '127.0.1.1 {name}' >>etc/hosts
-             install {program} usr/local/bin/rempart-agent
-             install {guard} usr/bin/
-             install -m 644 {repository}/packaging/systemd/rempart-s3-guard.service usr/lib/systemd/system/",
-            guard = rempart_lab::binary("rempart-s3-guard").expect("it is built").display(),
-            repository = rempart_lab::repository().display(),
+             echo '127.0.1.1 {name}' >>etc/hosts",
             dir = dir.display(),
-            program = env!("CARGO_BIN_EXE_rempart-ceph-commands"),
         ));
         let mut server = Server { name, dir, running: None };
+        server.install_rempart();
         server.boot();
         server
     }
@@ -95,6 +90,33 @@ impl Drop for Rack {
 }
 
 impl Server {
+    fn install_rempart(&self) {
+        shell(&format!(
+            "cd {dir}/root
+             install -D {program} usr/local/bin/rempart-agent
+             install {guard} usr/bin/
+             install -m 644 {repository}/packaging/systemd/rempart-s3-guard.service usr/lib/systemd/system/",
+            guard = rempart_lab::binary("rempart-s3-guard").expect("it is built").display(),
+            repository = rempart_lab::repository().display(),
+            dir = self.dir.display(),
+            program = env!("CARGO_BIN_EXE_rempart-ceph-commands"),
+        ));
+    }
+
+    /// Reboots the server with the programs of Debian 13. It keeps its settings and its data.
+    pub(crate) fn upgrade(&mut self) {
+        self.cut_power();
+        shell(&format!(
+            "cd {dir}
+             mkdir usr usr-scratch
+             mount -t overlay -o lowerdir={root}/usr,upperdir=usr,workdir=usr-scratch overlay root/usr",
+            dir = self.dir.display(),
+            root = rempart_lab::ceph_root().expect("it is downloaded").display(),
+        ));
+        self.install_rempart();
+        self.boot();
+    }
+
     /// Starts the server. Its disks have no device files until [`Server::show_disk`].
     pub(crate) fn boot(&mut self) {
         let container = Command::new("systemd-nspawn")

@@ -6,7 +6,7 @@ use crate::disk::ceph::CephPools;
 use crate::disk::driver::rbd::image::RbdImage;
 use crate::disk::driver::rbd::watchers;
 use crate::disk::source::rbd_image_name;
-use rempart_lab::{Ceph, WAIT_TIMEOUT, until_some};
+use rempart_lab::{Ceph, CephRelease, WAIT_TIMEOUT, until_some};
 use rempart_proto::agent::v1::Pool;
 use rustix::process::Signal;
 use std::time::Duration;
@@ -19,7 +19,7 @@ struct Cluster {
 impl Cluster {
     fn start() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        Self { ceph: Ceph::start(&dir.path().join("ceph")).unwrap(), dir }
+        Self { ceph: Ceph::start(&dir.path().join("ceph"), CephRelease::Installed).unwrap(), dir }
     }
 
     fn host(&self, name: &str) -> Storage {
