@@ -141,8 +141,10 @@ pub struct ObjectStorageAccountStatus {
     pub secret_key: Option<String>,
     /// The account's ID in S3's access control lists.
     pub canonical_user_id: String,
-    /// The URL of S3. Clients must put the bucket in the path, and not in the host name.
+    /// The URL of S3.
     pub endpoint: Option<String>,
+    /// The URL below which anonymous clients and other accounts find the buckets. It grants no access.
+    pub public_url: Option<String>,
     /// The region that clients name.
     pub region: Option<String>,
     /// The certificate authority of the endpoint in PEM, if it is a private one.

@@ -93,7 +93,8 @@ fn outputs_of(kind: Kind) -> Vec<Attribute> {
             ("access_key", "accessKey", Type::Text, "The newest access key."),
             ("secret_key", SECRET_KEY, Type::Text, "Its secret, if the caller may change the account."),
             ("canonical_user_id", "canonicalUserId", Type::Text, "The account's ID in access control lists."),
-            ("endpoint", "endpoint", Type::Text, "The URL of S3, for path-style requests."),
+            ("endpoint", "endpoint", Type::Text, "The URL of S3."),
+            ("public_url", "publicUrl", Type::Text, "The URL below which others find its buckets."),
             ("region", "region", Type::Text, "The region that S3 clients name."),
             (
                 "ca_certificate",

@@ -1,5 +1,6 @@
 //! Tests S3 accounts against a real Ceph Object Gateway, with boto3, rclone and Terraform. `demo::object_storage` uses a guest.
 
+mod clients;
 mod figures;
 mod guard;
 mod recovery;
@@ -203,7 +204,7 @@ async fn accounts_are_isolated_and_lose_objects_only_to_a_purge() {
     // An account that has just lost its last bucket can be deleted at once.
     fixture.rempart("s3 delete-bucket assets photos --tenant globex");
     fixture.rempart("s3 delete assets --yes --tenant globex");
-    assert!(!fixture.users().contains("$account"));
+    assert!(!fixture.users().contains("$account") && !fixture.users().contains("alias"));
 }
 
 async fn secret_reaches_only_those_who_may_change_the_account(fixture: &Fixture, secret: &str, owner: &str) {

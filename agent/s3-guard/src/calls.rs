@@ -7,6 +7,7 @@ pub(crate) mod table;
 use http::{HeaderMap, HeaderValue, Method};
 
 use crate::error::{Result, S3Error};
+use crate::lifecycle::TRANSITION_MINIMUM;
 use crate::payload::checksum::Algorithm;
 use crate::target::{Query, Target};
 
@@ -14,7 +15,7 @@ use crate::target::{Query, Target};
 pub(crate) type Names = &'static [&'static str];
 
 /// The headers that every call passes on.
-const COMMON_HEADERS: Names = &["content-md5", "content-type", "host", "origin", "referer", "user-agent"];
+const COMMON_HEADERS: Names = &["content-md5", "content-type", "origin", "referer", "user-agent"];
 
 /// The `x-amz-` headers that the guard handles itself, or that ask for nothing that a client could rely on.
 const CONSUMED_HEADERS: Names = &[
@@ -31,12 +32,12 @@ const CONSUMED_HEADERS: Names = &[
     "x-amz-sdk-checksum-algorithm",
     "x-amz-te",
     "x-amz-trailer",
-    "x-amz-transition-default-minimum-object-size",
     "x-amz-user-agent",
 ];
 
 /// Headers whose value asks for what the gateway does anyway.
-const DEFAULT_HEADERS: [(&str, &str); 4] = [
+const DEFAULT_HEADERS: [(&str, &str); 5] = [
+    TRANSITION_MINIMUM,
     ("x-amz-confirm-remove-self-bucket-access", "false"),
     ("x-amz-object-ownership", "ObjectWriter"),
     ("x-amz-security-token", ""),

@@ -3,28 +3,20 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http::{HeaderMap, Method, Response, StatusCode};
-use serde::Deserialize;
+use http::{HeaderMap, HeaderValue, Method, Response};
 
 use crate::calls::table::{COMPLETE_UPLOAD, COPY_OBJECT, COPY_PART, CREATE_BUCKET, PUT_LIFECYCLE};
 use crate::calls::{Call, Content};
 use crate::conditions::{self, Condition};
 use crate::error::{Result, S3Error};
-use crate::gateway::{Body, Gateway, GatewayRequest, header_text, header_value, whole};
+use crate::gateway::{Body, Gateway, GatewayRequest, header_value, whole};
 use crate::payload::checksum::Algorithm;
 use crate::payload::{Payload, SMALL_BYTES};
-use crate::responses::with_https_location;
-use crate::{copies, documents, lifecycle, multipart, policy};
+use crate::responses::with_location;
+use crate::{buckets, copies, documents, lifecycle, multipart, policy};
 
 /// Enough for a list of 10,000 parts with checksums, or of 1,000 keys.
 const MAX_DOCUMENT_BYTES: u64 = 4 << 20;
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct BucketConfiguration {
-    #[serde(default)]
-    location_constraint: String,
-}
 
 /// Checks a change, and passes it on. `object_checksums` are those of a multipart upload that it completes.
 pub(crate) async fn change(
@@ -33,26 +25,33 @@ pub(crate) async fn change(
     mut request: GatewayRequest,
     payload: &mut Payload<'_>,
     object_checksums: &HeaderMap,
+    origin: &str,
 ) -> Result<Response<Body>> {
     let mut document = read_document(call, &mut request, payload).await?;
     match call.name {
         COMPLETE_UPLOAD => {
             multipart::check_object(gateway, &request, object_checksums, &document).await?;
-            return complete_upload(gateway, request, document).await.map(|response| response.map(whole));
+            let completed = complete_upload(gateway, request, document).await?;
+            return Ok(with_location(completed, gateway, origin)?.map(whole));
         }
         COPY_PART => return copies::copy_part(gateway, request).await.map(|response| response.map(whole)),
         COPY_OBJECT => copies::check_source(gateway, &request).await?,
-        CREATE_BUCKET => {
-            check_new_bucket(gateway, &request).await?;
-            // The gateway rejects a configuration without a region.
-            if !document.is_empty()
-                && documents::parse::<BucketConfiguration>(&document)?.location_constraint.is_empty()
-            {
-                document.clear();
-            }
-        }
-        PUT_LIFECYCLE => lifecycle::check(&document)?,
+        CREATE_BUCKET => return Ok(buckets::create(gateway, &request, &document).await?.map(whole)),
+        PUT_LIFECYCLE => document = lifecycle::for_gateway(&document)?,
         _ => {}
+    }
+    // The gateway requires this header for some documents, which newer SDKs send with another checksum.
+    if !document.is_empty() {
+        request.headers.insert("content-md5", md5(&document)?);
+    }
+    if request.target.key.is_empty() && request.method != Method::POST {
+        let changed = buckets::exclusively(gateway, &request, gateway.call(&request, document)).await?;
+        return Ok(if call.name == PUT_LIFECYCLE {
+            lifecycle::with_transition_minimum(changed)
+        } else {
+            changed
+        }
+        .map(whole));
     }
     // The gateway keeps the client of a long copy waiting by sending its response in pieces.
     gateway.relay(&request, document).await
@@ -70,16 +69,12 @@ async fn read_document(
         _ => MAX_DOCUMENT_BYTES,
     };
     let document = payload.read_all(limit).await?;
-    let md5 = header_value(&STANDARD.encode(Algorithm::Md5.digest(&document)))?;
-    if request.headers.remove("content-md5").is_some_and(|sent| sent != md5) {
+    let digest = md5(&document)?;
+    if request.headers.remove("content-md5").is_some_and(|sent| sent != digest) {
         return Err(S3Error::invalid(
             "BadDigest",
             "The content does not match Content-MD5. Nothing was changed.",
         ));
-    }
-    // The gateway requires this header for some documents, which newer SDKs send with another checksum.
-    if !document.is_empty() {
-        request.headers.insert("content-md5", md5);
     }
     match call.content {
         Content::Document(elements) => documents::check_elements(call.name, &document, elements)?,
@@ -89,15 +84,8 @@ async fn read_document(
     Ok(document)
 }
 
-/// Refuses object lock for a bucket that exists, which the gateway would report as created without locking it.
-async fn check_new_bucket(gateway: &Gateway, create: &GatewayRequest) -> Result<()> {
-    if header_text(&create.headers, "x-amz-bucket-object-lock-enabled").eq_ignore_ascii_case("true")
-        && gateway.call(&create.related(Method::HEAD, create.target.clone()), "").await?.status().is_success()
-    {
-        let message = "The bucket exists already, and only a new bucket can get object lock.";
-        return Err(S3Error::new(StatusCode::CONFLICT, "BucketAlreadyOwnedByYou", message));
-    }
-    Ok(())
+fn md5(document: &[u8]) -> Result<HeaderValue> {
+    header_value(&STANDARD.encode(Algorithm::Md5.digest(document)))
 }
 
 async fn complete_upload(
@@ -106,7 +94,5 @@ async fn complete_upload(
     document: Bytes,
 ) -> Result<Response<Bytes>> {
     let condition = Condition::take(gateway, &mut request).await?;
-    let completed =
-        conditions::commit(gateway, &request, condition.as_ref(), gateway.call(&request, document)).await;
-    completed.map(with_https_location)
+    conditions::commit(gateway, &request, condition.as_ref(), gateway.call(&request, document)).await
 }

@@ -1,29 +1,21 @@
 //! Conditional writes: `If-None-Match: *` and `If-Match`.
 //!
-//! The gateway honours them only in a plain upload to a bucket that never had versions. So a conditional write takes a [`lease`] on
+//! The gateway honours them only in a plain upload to a bucket that never had versions. So a conditional write takes a [`Lease`] on
 //! its object, checks the condition, and only then completes. Its upload comes before the lease, so a slow client delays nobody.
 //!
 //! A write without a condition takes no lease. To notice one that comes between the check and the write, the gateway gets the
 //! condition where it honours it. In a versioned bucket, the guard looks at the version before the new one instead. Where
 //! neither is possible, the condition is refused.
 
-mod lease;
-
-use std::time::{Duration, Instant};
-
 use bytes::Bytes;
 use http::{HeaderMap, Method, Response, StatusCode, header};
 use serde::Deserialize;
-use uuid::Uuid;
 
-use self::lease::Lease;
 use crate::documents;
 use crate::error::{Result, S3Error};
 use crate::gateway::{Gateway, GatewayRequest, header_text, header_value};
+use crate::lease::Lease;
 use crate::target::Target;
-
-/// The time for which a write waits for others on the same object.
-const MAX_WAIT: Duration = Duration::from_secs(20);
 
 /// The state that a write requires of its object.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,7 +64,7 @@ impl Condition {
             _ => return Err(S3Error::unsupported("a condition other than one If-Match or If-None-Match: *")),
         };
         match versioning(gateway, write).await?.as_str() {
-            "Enabled" => {}
+            "Enabled" => check_listing(gateway, write).await?,
             "" if write.method == Method::PUT => condition.delegate(&mut write.headers)?,
             "" => {
                 return Err(S3Error::unsupported(
@@ -159,17 +151,8 @@ impl Condition {
     async fn acquire<'a>(&self, gateway: &'a Gateway, write: &GatewayRequest) -> Result<Lease<'a>> {
         let tenant = write.caller.as_ref().map_or("", |caller| &caller.tenant);
         let subject = format!("{}/{}", write.target.full_bucket(tenant), write.target.key);
-        let started_at = Instant::now();
-        while started_at.elapsed() < MAX_WAIT {
-            if let Some(lease) = Lease::try_acquire(gateway, &subject).await? {
-                return Ok(lease);
-            }
-            let jitter = Duration::from_micros(u64::from(Uuid::new_v4().as_bytes()[0]) * 100);
-            tokio::time::sleep(jitter + started_at.elapsed() / 4).await;
-            // Usually the holder has made the condition false.
-            self.check(gateway, write).await?;
-        }
-        Err(conflict())
+        // Usually the holder has made the condition false.
+        Lease::acquire(gateway, &subject, || self.check(gateway, write)).await?.ok_or_else(conflict)
     }
 
     /// Checks that a new version directly follows one for which the condition holds, and deletes it otherwise.
@@ -192,9 +175,11 @@ impl Condition {
             ("max-keys", "1"),
         ];
         let listing = gateway.call(&write.related(Method::GET, Target::new(bucket, "", &query)), "").await?;
-        // A caller who may not list versions relies on the lease alone.
         if !listing.status().is_success() {
-            return Ok(());
+            return Err(S3Error::unavailable(format!(
+                "confirming a conditional write: {}",
+                listing.status()
+            )));
         }
         let listing: VersionList = documents::parse(listing.body())?;
         let before = listing.version.filter(|before| before.key == *key);
@@ -240,6 +225,20 @@ async fn versioning(gateway: &Gateway, write: &GatewayRequest) -> Result<String>
         ["InvalidAccessKeyId", "NoSuchBucket", "UserSuspended"].into_iter().find(|known| *known == code);
     let message = "A conditional write has to read the versioning of its bucket, which was refused.";
     Err(S3Error::new(status, code.unwrap_or("AccessDenied"), message))
+}
+
+/// Refuses a caller whose write could not be confirmed, because it may not list the versions of its object.
+async fn check_listing(gateway: &Gateway, write: &GatewayRequest) -> Result<()> {
+    let query = [("versions", ""), ("prefix", &write.target.key), ("max-keys", "1")];
+    let list = write.related(Method::GET, Target::new(&write.target.bucket, "", &query));
+    match gateway.call(&list, "").await?.status() {
+        StatusCode::OK => Ok(()),
+        StatusCode::FORBIDDEN => Err(S3Error::denied(
+            "AccessDenied",
+            "A conditional write needs the permission to list the versions of its object.",
+        )),
+        status => Err(S3Error::unavailable(format!("listing the versions of an object: {status}"))),
+    }
 }
 
 pub(crate) fn precondition_failed() -> S3Error {

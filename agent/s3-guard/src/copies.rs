@@ -14,10 +14,8 @@ pub(crate) async fn copy_part(gateway: &Gateway, copy: GatewayRequest) -> Result
     // For this call, the gateway decodes the key twice.
     let mut source = parse_source(header_text(&copy.headers, "x-amz-copy-source"))?;
     source.key = source.key.replace('%', "%25").replace('?', "%3F");
-    let version =
-        if source.query.is_empty() { String::new() } else { format!("?{}", encode_query(&source.query)) };
     let mut encoded = copy.clone();
-    encoded.headers.insert("x-amz-copy-source", header_value(&(source.path() + &version))?);
+    set_source(&mut encoded.headers, &source)?;
     let response = gateway.call(&encoded, "").await?;
     // The source may have been replaced in between.
     check_source(gateway, &copy).await?;
@@ -57,6 +55,22 @@ pub(crate) async fn check_source(gateway: &Gateway, copy: &GatewayRequest) -> Re
         status if status.is_success() || status.is_client_error() => Ok(()),
         status => Err(S3Error::unavailable(format!("checking the source of a copy: {status}"))),
     }
+}
+
+/// Makes the source of a copy, if there is one, a bucket of `tenant` instead of one of the caller.
+pub(crate) fn qualify_source(headers: &mut HeaderMap, tenant: &str) -> Result<()> {
+    if !headers.contains_key("x-amz-copy-source") {
+        return Ok(());
+    }
+    let source = parse_source(header_text(headers, "x-amz-copy-source"))?;
+    set_source(headers, &Target { bucket: source.full_bucket(tenant), ..source })
+}
+
+fn set_source(headers: &mut HeaderMap, source: &Target) -> Result<()> {
+    let separator = if source.query.is_empty() { "" } else { "?" };
+    let text = format!("{}{separator}{}", source.path(), encode_query(&source.query));
+    headers.insert("x-amz-copy-source", header_value(&text)?);
+    Ok(())
 }
 
 fn parse_source(source: &str) -> Result<Target> {

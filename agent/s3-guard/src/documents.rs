@@ -1,13 +1,14 @@
-//! Reads the XML documents of requests and responses.
+//! Reads and writes the XML documents of requests and responses.
 
 use quick_xml::Reader;
 use quick_xml::events::Event;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::calls::{Names, is_listed};
 use crate::error::{Result, S3Error};
 
-fn malformed() -> S3Error {
+pub(crate) fn malformed() -> S3Error {
     S3Error::invalid("MalformedXML", "The body is not the XML document that this call needs.")
 }
 
@@ -33,4 +34,9 @@ pub(crate) fn check_elements(call: &str, document: &[u8], known: Names) -> Resul
 
 pub(crate) fn parse<T: DeserializeOwned>(document: &[u8]) -> Result<T> {
     quick_xml::de::from_reader(document).map_err(|_| malformed())
+}
+
+/// Returns a document whose root element has the name of `T`.
+pub(crate) fn write<T: Serialize>(document: &T) -> Result<String> {
+    quick_xml::se::to_string(document).map_err(S3Error::unavailable)
 }

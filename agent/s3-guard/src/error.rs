@@ -1,8 +1,10 @@
 //! The errors that the guard itself returns, with S3's codes.
 
 use bytes::Bytes;
-use http::{HeaderValue, Response, StatusCode, header};
+use http::{Response, StatusCode};
 use quick_xml::escape::escape;
+
+use crate::responses::xml;
 
 pub(crate) type Result<T> = std::result::Result<T, S3Error>;
 
@@ -40,16 +42,16 @@ impl S3Error {
         S3Error::new(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", message)
     }
 
-    pub(crate) fn into_response(self) -> Response<Bytes> {
+    /// Returns the XML element `Error`.
+    pub(crate) fn element(&self) -> String {
         // A message can quote the request, and XML has no way to write most control characters.
         let message: String = self.message.chars().filter(|one| !one.is_control()).take(512).collect();
-        let mut response = Response::new(Bytes::from(format!(
-            r#"<?xml version="1.0" encoding="UTF-8"?><Error><Code>{}</Code><Message>{}</Message></Error>"#,
-            self.code,
-            escape(message)
-        )));
+        format!("<Error><Code>{}</Code><Message>{}</Message></Error>", self.code, escape(message))
+    }
+
+    pub(crate) fn into_response(self) -> Response<Bytes> {
+        let mut response = xml(self.element());
         *response.status_mut() = self.status;
-        response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/xml"));
         response
     }
 }

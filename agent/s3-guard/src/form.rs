@@ -9,7 +9,7 @@ use crate::calls::{Names, is_listed};
 use crate::error::{Result, S3Error};
 use crate::gateway::header_text;
 use crate::payload::Payload;
-use crate::signature::v4::parse_credential;
+use crate::signature::v4::{S3, parse_credential};
 
 /// The fields before the file may take this much, which is more than S3 allows.
 const MAX_FIELD_BYTES: usize = 64 << 10;
@@ -62,7 +62,8 @@ pub(crate) async fn read_fields(payload: &mut Payload<'_>, headers: &HeaderMap) 
             "file" => return Ok(FormStart { bytes, access_key }),
             "awsaccesskeyid" => access_key = Some(field.text().await.map_err(malformed)?),
             "x-amz-credential" => {
-                access_key = parse_credential(&field.text().await.map_err(malformed)?).map(|(key, _)| key);
+                access_key =
+                    parse_credential(&field.text().await.map_err(malformed)?, S3).map(|(key, _)| key);
             }
             _ if is_listed(IGNORED_FIELDS, &name) && !is_listed(FIELDS, &name) => {
                 return Err(S3Error::unsupported(&format!("the field {name} in a form")));

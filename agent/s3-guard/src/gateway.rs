@@ -44,6 +44,12 @@ impl GatewayRequest {
         GatewayRequest { method, target, headers: HeaderMap::new(), caller }
     }
 
+    /// Returns the bucket as `TENANT:BUCKET`, if it is in the caller's account.
+    pub(crate) fn own_bucket(&self) -> Option<String> {
+        let tenant = &self.caller.as_ref()?.tenant;
+        Some(self.target.full_bucket(tenant)).filter(|bucket| bucket.starts_with(&format!("{tenant}:")))
+    }
+
     /// Returns another request by the same caller. It has the headers that bucket policies can depend on.
     pub(crate) fn related(&self, method: Method, target: Target) -> GatewayRequest {
         let mut related = GatewayRequest::new(method, target, self.caller.clone());
@@ -83,6 +89,10 @@ impl Gateway {
         }
     }
 
+    pub(crate) fn origin(&self) -> String {
+        format!("http://{}", self.address)
+    }
+
     /// Waits until the gateway accepts connections.
     pub(crate) async fn until_up(&self) {
         while TcpStream::connect(self.address).await.is_err() {
@@ -110,7 +120,8 @@ impl Gateway {
         let path = request.target.path();
         let query = encode_query(&request.target.query);
         let mut headers = request.headers.clone();
-        headers.entry(header::HOST).or_insert(HeaderValue::from_static("localhost"));
+        // A gateway with `rgw_dns_name` would look for a bucket in any host name.
+        headers.insert(header::HOST, header_value(&self.address.to_string())?);
         if matches!(request.method, Method::PUT | Method::POST) {
             headers.insert(header::CONTENT_LENGTH, length.into());
         }
@@ -120,7 +131,7 @@ impl Gateway {
             signature::v4::sign(caller, &request.method, &path, &query, &mut headers)?;
         }
         let separator = if query.is_empty() { "" } else { "?" };
-        let uri = format!("http://{}{path}{separator}{query}", self.address);
+        let uri = format!("{}{path}{separator}{query}", self.origin());
         let prepared = Request::builder().method(&request.method).uri(uri).body(body);
         let mut prepared = prepared.map_err(|_| S3Error::invalid("InvalidURI", "The URL is too long."))?;
         *prepared.headers_mut() = headers;

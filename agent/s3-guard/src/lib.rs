@@ -15,6 +15,8 @@
 //!
 //! Deliberately absent: state of its own. Any number of guards can serve one gateway.
 
+mod addresses;
+mod buckets;
 mod calls;
 mod changes;
 mod conditions;
@@ -23,7 +25,8 @@ mod documents;
 mod error;
 mod form;
 mod gateway;
-mod keys;
+mod identity;
+mod lease;
 mod lifecycle;
 mod multipart;
 mod payload;
@@ -36,6 +39,7 @@ mod shares;
 mod signature;
 mod target;
 mod uploads;
+mod users;
 
-pub use keys::ADMIN_ENTRY;
 pub use server::{GuardSettings, StartError, run};
+pub use users::ADMIN_ENTRY;

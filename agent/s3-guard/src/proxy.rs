@@ -7,28 +7,31 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 use http_body_util::BodyExt as _;
 
-use crate::calls::table::COMPLETE_UPLOAD;
+use crate::addresses::Address;
+use crate::calls::table::{COMPLETE_UPLOAD, GET_LIFECYCLE, LIST_BUCKETS};
 use crate::calls::{Call, Content};
 use crate::error::{Result, S3Error};
 use crate::gateway::{Body, Gateway, GatewayRequest, header_text, header_value, whole};
-use crate::keys::Keys;
 use crate::payload::{Payload, SMALL_BYTES, Source, remove_chunked_encoding};
-use crate::responses::{with_https_location, with_message};
+use crate::responses::{with_location, with_message};
 use crate::shares::{Group, Share, Shares};
 use crate::signature::{Caller, Signature, lift_parameters};
 use crate::target::Target;
-use crate::{changes, form, multipart, reads, uploads};
+use crate::users::Users;
+use crate::{buckets, changes, copies, form, identity, lifecycle, multipart, reads, uploads};
 
 /// The guard, without its listener.
 pub(crate) struct Proxy {
     pub(crate) gateway: Gateway,
-    keys: Keys,
+    /// The host name of the endpoint, below which buckets have names of their own.
+    domain: Option<String>,
+    users: Users,
     shares: Shares,
 }
 
 impl Proxy {
-    pub(crate) fn new(gateway: Gateway) -> Proxy {
-        Proxy { gateway, keys: Keys::new(), shares: Shares::default() }
+    pub(crate) fn new(gateway: Gateway, domain: Option<String>) -> Proxy {
+        Proxy { gateway, domain, users: Users::new(), shares: Shares::default() }
     }
 
     /// Answers a request from `client`.
@@ -69,27 +72,34 @@ impl Proxy {
         client: IpAddr,
         shares: &mut Vec<Share>,
     ) -> Result<Response<Body>> {
-        let mut target = Target::parse(&head.uri)?;
+        if identity::is_asked(head) {
+            shares.extend(self.shares.take_anonymous(client)?);
+            return Ok(identity::answer(&self.gateway, &self.users, head, source).await.map(whole));
+        }
+        let Address { origin, full_path, account, mut target } =
+            Address::parse(head, self.domain.as_deref())?;
         let signature = Signature::find(&head.headers, &target.query)?;
         let mut caller = Caller::default();
         if let Some(signature) = &signature
             && head.method != Method::OPTIONS
         {
-            let credential = self.keys.find(&self.gateway, signature.access_key()).await?;
-            caller = signature.verify(credential, head, &target.query)?;
+            let credential = self.users.key(&self.gateway, signature.access_key()).await?;
+            caller = signature.verify(credential, head, &full_path, &target.query)?;
         }
         let tenant = caller.credential.as_ref().map(|credential| credential.tenant.clone());
         match &tenant {
             Some(tenant) => shares.push(self.shares.take(Group::Account(tenant.clone()))?),
-            None => shares.extend([
-                self.shares.take(Group::AnonymousFrom(client))?,
-                self.shares.take(Group::Anonymous)?,
-            ]),
+            None => shares.extend(self.shares.take_anonymous(client)?),
+        }
+        lift_parameters(&mut target.query, &mut head.headers)?;
+        if let Some(account) = &account {
+            let owner = self.users.tenant(&self.gateway, account).await?;
+            target.bucket = format!("{owner}:{}", target.bucket);
+            copies::qualify_source(&mut head.headers, &owner)?;
         }
         if head.method == Method::OPTIONS {
             return self.preflight(head, target, signature).await.map(|response| response.map(whole));
         }
-        lift_parameters(&mut target.query, &mut head.headers)?;
 
         let call = Call::find(&head.method, &target, &head.headers)?;
         target.query = call.select_parameters(target.query)?;
@@ -99,8 +109,13 @@ impl Proxy {
         headers.insert("x-forwarded-for", header_value(&client.to_canonical().to_string())?);
         let request =
             GatewayRequest { method: head.method.clone(), target, headers, caller: caller.credential };
-        if call.is_read() {
-            return reads::read(&self.gateway, request, head.headers.get(header::IF_RANGE)).await;
+        match call.name {
+            LIST_BUCKETS => return Ok(buckets::list(&self.gateway, request).await?.map(whole)),
+            GET_LIFECYCLE => return Ok(lifecycle::get(&self.gateway, &request).await?.map(whole)),
+            _ if call.is_read() => {
+                return reads::read(&self.gateway, request, head.headers.get(header::IF_RANGE)).await;
+            }
+            _ => {}
         }
         self.check_properties(call, &request)?;
 
@@ -113,14 +128,17 @@ impl Proxy {
             Content::Object => uploads::upload(&self.gateway, request, &mut payload)
                 .await
                 .map(|response| response.map(whole)),
-            Content::Form => self.post_form(request, &mut payload).await.map(|response| response.map(whole)),
+            Content::Form => {
+                let stored = self.post_form(request, &mut payload).await?;
+                Ok(with_location(stored, &self.gateway, &origin)?.map(whole))
+            }
             _ => {
                 if let Some(tenant) = tenant
                     && !payload.length().is_ok_and(|length| length <= SMALL_BYTES)
                 {
                     shares.push(self.shares.take(Group::Documents(tenant))?);
                 }
-                changes::change(&self.gateway, call, request, &mut payload, &object_checksums).await
+                changes::change(&self.gateway, call, request, &mut payload, &object_checksums, &origin).await
             }
         }
     }
@@ -133,13 +151,10 @@ impl Proxy {
             return Err(S3Error::unsupported("an underscore in the name of metadata"));
         }
         // The gateway does not check whether the writer of an object may also give others access to it.
-        let tenant = request.caller.as_ref().map(|caller| &caller.tenant);
-        let is_own_bucket = tenant
-            .is_some_and(|tenant| request.target.full_bucket(tenant).starts_with(&format!("{tenant}:")));
         let acl = header_text(&request.headers, "x-amz-acl");
         let grants = !(acl.is_empty() || acl == "private" || acl.starts_with("bucket-owner-"))
             || request.headers.keys().any(|name| name.as_str().starts_with("x-amz-grant-"));
-        if grants && !is_own_bucket && !call.name.ends_with("Acl") {
+        if grants && request.own_bucket().is_none() && !call.name.ends_with("Acl") {
             return Err(S3Error::unsupported("an ACL for a new object in another account's bucket"));
         }
         Ok(())
@@ -169,7 +184,7 @@ impl Proxy {
 
     /// Returns the full name of the bucket that the owner of a key means.
     async fn bucket_of(&self, access_key: &str, target: &Target) -> Result<String> {
-        Ok(target.full_bucket(&self.keys.find(&self.gateway, access_key).await?.tenant))
+        Ok(target.full_bucket(&self.users.key(&self.gateway, access_key).await?.tenant))
     }
 
     async fn post_form(
@@ -182,6 +197,6 @@ impl Proxy {
         if let Some(access_key) = &start.access_key {
             request.target.bucket = self.bucket_of(access_key, &request.target).await?;
         }
-        uploads::stream(&self.gateway, request, start.bytes, payload, None).await.map(with_https_location)
+        uploads::stream(&self.gateway, request, start.bytes, payload, None).await
     }
 }

@@ -40,6 +40,8 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct GuardSettings {
     /// Address on which the guard serves S3.
     pub listen: SocketAddr,
+    /// Host name of the endpoint. With it, the guard also serves `BUCKET.DOMAIN`.
+    pub domain: Option<String>,
     /// Certificate chain and private key, in PEM.
     pub tls: String,
     /// Address of the gateway's daemon, on loopback.
@@ -96,12 +98,10 @@ fn tls_acceptor(pem: &[u8]) -> Result<TlsAcceptor, Box<dyn std::error::Error>> {
 }
 
 async fn serve(settings: GuardSettings) -> Result<(), StartError> {
-    let GuardSettings { listen, tls, gateway, access_key, secret_key } = settings;
+    let GuardSettings { listen, domain, tls, gateway, access_key, secret_key } = settings;
     let tls = tls_acceptor(tls.as_bytes()).map_err(|error| StartError::Tls(error.to_string()))?;
-    let proxy = Arc::new(Proxy::new(Gateway::new(
-        gateway,
-        Credential { access_key, secret_key, tenant: String::new() },
-    )));
+    let gateway = Gateway::new(gateway, Credential { access_key, secret_key, tenant: String::new() });
+    let proxy = Arc::new(Proxy::new(gateway, domain.map(|domain| domain.to_ascii_lowercase())));
     let mut terminate = signal(SignalKind::terminate())?;
     let connections = GracefulShutdown::new();
     tokio::select! {
@@ -172,13 +172,12 @@ async fn answer(
     client: IpAddr,
 ) -> Result<Response<Body>, Infallible> {
     let (head, body) = request.into_parts();
-    let is_conditional_write = !head.method.is_safe()
-        && ["if-match", "if-none-match"].iter().any(|name| head.headers.contains_key(*name));
+    let is_read = head.method.is_safe();
     let answer =
         Box::pin(
             async move { proxy.answer(head, body.map_err(io::Error::other).boxed_unsync(), client).await },
         );
-    if !is_conditional_write {
+    if is_read {
         return Ok(answer.await);
     }
     // A client that disconnects must not cancel a write that holds a lease.

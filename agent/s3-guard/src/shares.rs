@@ -39,6 +39,11 @@ pub(crate) struct Shares(Arc<Mutex<HashMap<Group, usize>>>);
 pub(crate) struct Share(Shares, Group);
 
 impl Shares {
+    /// Takes the shares of a request whose caller is not known.
+    pub(crate) fn take_anonymous(&self, client: IpAddr) -> Result<[Share; 2]> {
+        Ok([self.take(Group::AnonymousFrom(client))?, self.take(Group::Anonymous)?])
+    }
+
     pub(crate) fn take(&self, group: Group) -> Result<Share> {
         let mut counts = self.0.lock();
         let count = counts.entry(group.clone()).or_default();

@@ -71,9 +71,13 @@ impl Signature {
         let signature = match found {
             [false, false, false] => return Ok(None),
             [true, false, false] => match authorization.split_once(' ') {
-                Some((v4::ALGORITHM, fields)) => {
-                    v4::Signature::from_header(fields, headers).map(Signature::V4)
-                }
+                Some((v4::ALGORITHM, fields)) => v4::Signature::from_header(
+                    fields,
+                    headers,
+                    v4::S3,
+                    header_text(headers, v4::CONTENT_SHA256),
+                )
+                .map(Signature::V4),
                 Some(("AWS", fields)) => v2::Signature::from_header(fields).map(Signature::V2),
                 _ => None,
             },
@@ -86,6 +90,15 @@ impl Signature {
         signature.map(Some).ok_or_else(|| S3Error::invalid("AuthorizationHeaderMalformed", message))
     }
 
+    /// Returns the signature of a request to the token service, which covers its `body` directly.
+    pub(crate) fn for_token_service(headers: &HeaderMap, body: &[u8]) -> Result<Signature> {
+        let fields = header_text(headers, "authorization").strip_prefix(v4::ALGORITHM).unwrap_or_default();
+        let signature =
+            v4::Signature::from_header(fields, headers, "sts", &hex::encode(Algorithm::Sha256.digest(body)));
+        let message = "The request needs a complete AWS signature of version 4.";
+        signature.map(Signature::V4).ok_or_else(|| S3Error::invalid("IncompleteSignature", message))
+    }
+
     pub(crate) fn access_key(&self) -> &str {
         match self {
             Signature::V2(signature) => &signature.access_key,
@@ -93,10 +106,19 @@ impl Signature {
         }
     }
 
-    pub(crate) fn verify(&self, credential: Arc<Credential>, head: &Parts, query: &Query) -> Result<Caller> {
+    /// Verifies the signature. `full_path` begins with the bucket, even if that is in the host name.
+    pub(crate) fn verify(
+        &self,
+        credential: Arc<Credential>,
+        head: &Parts,
+        full_path: &str,
+        query: &Query,
+    ) -> Result<Caller> {
         let now = OffsetDateTime::now_utc();
         let chunk_signer = match self {
-            Signature::V2(signature) => signature.verify(&credential, head, query, now).map(|()| None)?,
+            Signature::V2(signature) => {
+                signature.verify(&credential, head, full_path, query, now).map(|()| None)?
+            }
             Signature::V4(signature) => Some(signature.verify(&credential, head, query, now)?),
         };
         Ok(Caller { credential: Some(credential), chunk_signer })

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use http::Uri;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::error::{Result, S3Error};
@@ -24,24 +23,6 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    pub(crate) fn parse(uri: &Uri) -> Result<Target> {
-        let path = decode(uri.path())?;
-        let target = Target::of_path(path.strip_prefix('/').ok_or_else(invalid_uri)?)?;
-        let mut query = Query::new();
-        for pair in
-            uri.query().unwrap_or_default().replace('+', " ").split('&').filter(|pair| !pair.is_empty())
-        {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            if query.insert(decode(name)?, decode(value)?).is_some() {
-                return Err(S3Error::invalid(
-                    "InvalidArgument",
-                    format!("The parameter {name} appears twice."),
-                ));
-            }
-        }
-        Ok(Target { query, ..target })
-    }
-
     /// Splits a decoded `BUCKET/KEY`.
     pub(crate) fn of_path(path: &str) -> Result<Target> {
         let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
@@ -71,6 +52,17 @@ impl Target {
     pub(crate) fn full_bucket(&self, tenant: &str) -> String {
         if self.bucket.contains(':') { self.bucket.clone() } else { format!("{tenant}:{}", self.bucket) }
     }
+}
+
+pub(crate) fn parse_query(text: &str) -> Result<Query> {
+    let mut query = Query::new();
+    for pair in text.replace('+', " ").split('&').filter(|pair| !pair.is_empty()) {
+        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        if query.insert(decode(name)?, decode(value)?).is_some() {
+            return Err(S3Error::invalid("InvalidArgument", format!("The parameter {name} appears twice.")));
+        }
+    }
+    Ok(query)
 }
 
 pub(crate) fn decode(text: &str) -> Result<String> {

@@ -106,7 +106,9 @@ pub use self::core::tx::metering::UsageRecord;
 pub use self::core::version::ClusterVersion;
 pub use self::iam::grants::account_of;
 pub use self::iam::users::{INVITATION_LIFETIME_MS, SecretKind};
-pub use self::storage::object_storage::{DesiredAccount, Removal, gateway_user, is_gateway_user};
+pub use self::storage::object_storage::{
+    DesiredAccount, Removal, gateway_tenant, gateway_user, is_gateway_user,
+};
 pub use apply::ApplyResult;
 pub use billing::rating::Rater;
 pub use billing::sku_prices::check_sku_price;

@@ -3,7 +3,9 @@
 //! Each pass starts by reading the user, so it can follow any crash or any other leader.
 
 use rempart_api::object_storage::AccountUsage;
-use rempart_model::{DesiredAccount, ObjectStorageEvent, Removal, gateway_user, is_gateway_user};
+use rempart_model::{
+    DesiredAccount, ObjectStorageEvent, Removal, gateway_tenant, gateway_user, is_gateway_user,
+};
 use reqwest::Method;
 use serde::Deserialize;
 
@@ -16,6 +18,7 @@ pub(super) const USER_LIST: &str = "/admin/metadata/user";
 /// A user, as the admin API shows it. It has no `Debug`, because it holds secrets.
 #[derive(Deserialize)]
 struct GatewayUser {
+    display_name: String,
     suspended: u8,
     max_buckets: i64,
     keys: Vec<GatewayKey>,
@@ -56,6 +59,7 @@ impl ObjectGateway {
         // The limits come before the keys, so that no key ever works without them.
         self.set_limits(&uid, &user, account).await?;
         self.set_keys(&uid, &user, account, keys).await?;
+        self.set_alias(account).await?;
 
         let buckets = self.buckets(account.uid).await?;
         let is_empty = match account.removal {
@@ -69,6 +73,7 @@ impl ObjectGateway {
         if !is_empty {
             return Ok(ObjectStorageEvent::Applied(usage(&buckets)));
         }
+        unless("NoSuchUser", self.change(Method::DELETE, USER, &[("uid", &alias(account))]).await)?;
         // Never pass `purge-data`: it ignores object locks. Without it, the gateway refuses if a bucket has appeared meanwhile.
         unless("NoSuchUser", self.change(Method::DELETE, USER, &[("uid", &uid)]).await)?;
         Ok(ObjectStorageEvent::Removed)
@@ -88,6 +93,19 @@ impl ObjectGateway {
         let query = [("uid", uid), ("display-name", &account.display_name), ("generate-key", "false")];
         unless("UserAlreadyExists", self.change(Method::PUT, USER, &query).await)?;
         self.read(USER, &[("uid", uid)]).await
+    }
+
+    /// Gives the account its [`alias`].
+    async fn set_alias(&self, account: &DesiredAccount) -> Result<(), GatewayError> {
+        let (uid, tenant) = (alias(account), gateway_tenant(account.uid));
+        let method = match unless("NoSuchUser", self.read::<GatewayUser>(USER, &[("uid", &uid)]).await)? {
+            None => Method::PUT,
+            Some(alias) if alias.display_name == tenant => return Ok(()),
+            // It belongs to an earlier account of this name.
+            Some(_) => Method::POST,
+        };
+        self.change(method, USER, &[("uid", &uid), ("display-name", &tenant), ("generate-key", "false")])
+            .await
     }
 
     async fn set_limits(
@@ -149,6 +167,12 @@ impl ObjectGateway {
         }
         Ok(())
     }
+}
+
+/// Returns the user by which guards resolve the account's public URL. It has no keys, and its display name is the account's tenant.
+fn alias(account: &DesiredAccount) -> String {
+    // Names have no underscores.
+    format!("rempart_alias${}", account.display_name.replace('/', "_"))
 }
 
 fn usage(buckets: &[GatewayBucket]) -> AccountUsage {

@@ -64,6 +64,8 @@ async fn guest_uses_s3_but_cannot_reach_the_admin_api() {
         &destination("backup-bucket", "alice"),
         "rempart backup create first --instance web-2 --target s3",
         "rempart backup create second --instance web-2 --bucket s3",
+        "rempart backup restore first from-target",
+        "rempart backup restore second from-bucket --start",
     ]);
     for command in ["rempart get backup-bucket s3", "rempart --context operator status || true"] {
         assert!(run(&[command]).contains("same Ceph cluster"), "{command}");

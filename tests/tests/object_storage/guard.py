@@ -1,7 +1,8 @@
 """Tests the S3 guard with a current boto3 at its defaults.
 
 The environment has the settings of an account. OTHER_GUARD is the URL of a second guard of the same gateway, and
-GUARD_KEY the key of the guards' own user. The arguments name the classes to run.
+GUARD_KEY the key of the guards' own user. PUBLIC_URL is that of the account, and OTHER_KEY the key of another one.
+The arguments name the classes to run.
 """
 
 import base64
@@ -14,6 +15,7 @@ import io
 import json
 import os
 import random
+import socket
 import ssl
 import time
 import unittest
@@ -28,8 +30,6 @@ import botocore.config
 import botocore.exceptions
 import urllib3
 
-for setting in ["AWS_REQUEST_CHECKSUM_CALCULATION", "AWS_RESPONSE_CHECKSUM_VALIDATION"]:
-    os.environ.pop(setting, None)
 ENDPOINT = os.environ["AWS_ENDPOINT_URL_S3"]
 CREDENTIALS = boto3.Session().get_credentials()
 TLS = ssl.create_default_context(cafile=os.environ["AWS_CA_BUNDLE"])
@@ -37,6 +37,15 @@ TLS = ssl.create_default_context(cafile=os.environ["AWS_CA_BUNDLE"])
 SMALL, LARGE = b"small", random.Random(1).randbytes(300_000)
 PART = bytes(5 << 20)
 WRONG_TAG = '"0123456789abcdef0123456789abcdef"'
+
+
+def resolve(host, *arguments, system=socket.getaddrinfo, **options):
+    """Stands in for the wildcard record of the gateway's name."""
+    own = urllib.parse.urlsplit(ENDPOINT).hostname
+    return system(own if host.endswith("s3.example.eu") else host, *arguments, **options)
+
+
+socket.getaddrinfo = resolve
 
 
 def client(endpoint=ENDPOINT, **options):
@@ -328,6 +337,97 @@ class Signatures(InBucket):
         self.assertEqual(answer.headers["Access-Control-Allow-Origin"], "https://shop.example")
 
 
+class Addresses(InBucket):
+    def test_bucket_can_be_in_the_host_name(self):
+        endpoint = ENDPOINT.replace(urllib.parse.urlsplit(ENDPOINT).hostname, "s3.example.eu")
+        for version in ["s3", "s3v4"]:
+            virtual = client(endpoint, signature_version=version, s3={"addressing_style": "virtual"})
+            # In the path style, these keys would name a bucket, an account and the admin API.
+            for key in ["a", "~acme/w/assets/b/c", "_admin/user"]:
+                subject = {"Bucket": self.bucket, "Key": key}
+                url = virtual.generate_presigned_url("put_object", subject)
+                self.assertIn(f"//{self.bucket}.s3.example.eu", url)
+                self.assertEqual([code(web.request("PUT", url, body=SMALL)), self.read(key)], ["ok", SMALL])
+                self.assertEqual(web.request("PUT", url.replace(self.bucket, "other")).status, 403)
+                virtual.delete_object(**subject)
+            form = virtual.generate_presigned_post(self.bucket, "a")
+            response = web.request("POST", form["url"], fields={**form["fields"], "file": ("a", LARGE)})
+            self.assertEqual([code(response), self.read()], ["ok", LARGE])
+            self.assertEqual(virtual.list_objects_v2(Bucket=self.bucket)["KeyCount"], 1)
+        self.assertTrue(virtual.complete_multipart_upload(**self.upload_parts(SMALL))["Location"].startswith(endpoint))
+
+    def test_buckets_are_listed_in_pages(self):
+        names = [f"{self.bucket}-{number}" for number in range(3)]
+        for name in names:
+            s3.create_bucket(Bucket=name)
+        pages = s3.get_paginator("list_buckets").paginate(Prefix=f"{self.bucket}-", PaginationConfig={"PageSize": 2})
+        self.assertEqual([[bucket["Name"] for bucket in page["Buckets"]] for page in pages], [names[:2], names[2:]])
+
+    def test_bucket_is_created_with_its_tags_or_not_at_all(self):
+        def create(name, tags):
+            return outcome(s3.create_bucket, Bucket=name, CreateBucketConfiguration={"Tags": tags})
+
+        name, tags = f"{self.bucket}-tagged", [{"Key": "a", "Value": " <é> & "}, {"Key": "b", "Value": ""}]
+        self.assertNotEqual(create(name, [{"Key": "k" * 200, "Value": ""}]), "ok")
+        self.assertEqual(outcome(s3.head_bucket, Bucket=name), "404")
+        self.assertEqual([create(name, tags), create(name, tags[:1])], ["ok", "BucketAlreadyOwnedByYou"])
+        self.assertEqual(s3.get_bucket_tagging(Bucket=name)["TagSet"], tags)
+
+    def test_key_has_an_identity_but_no_tokens(self):
+        sts = boto3.client("sts", endpoint_url=ENDPOINT)
+        self.assertEqual(sts.get_caller_identity()["UserId"] + "$account", s3.list_buckets()["Owner"]["ID"])
+        self.assertEqual(outcome(sts.get_session_token), "NotImplemented")
+        key = {"aws_access_key_id": CREDENTIALS.access_key, "aws_secret_access_key": "wrong"}
+        stranger = boto3.client("sts", endpoint_url=ENDPOINT, **key)
+        self.assertEqual(outcome(stranger.get_caller_identity), "SignatureDoesNotMatch")
+
+
+class PublicUrls(InBucket):
+    def setUp(self):
+        super().setUp()
+        self.account = os.environ["PUBLIC_URL"]
+        key = dict(zip(["aws_access_key_id", "aws_secret_access_key"], os.environ["OTHER_KEY"].split(":"), strict=True))
+        self.neighbour = boto3.client("s3", **key)
+        self.visitor = boto3.client("s3", endpoint_url=self.account, **key)
+
+    def allow(self, *actions):
+        resources = [f"arn:aws:s3:::{self.bucket}{rest}" for rest in ["", "/*"]]
+        statement = {"Effect": "Allow", "Principal": "*", "Action": actions, "Resource": resources}
+        s3.put_bucket_policy(Bucket=self.bucket, Policy=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
+
+    def test_only_public_objects_are_readable(self):
+        url = f"{self.account}/{self.bucket}/a"
+        s3.put_object(**self.a, Body=SMALL)
+        self.assertEqual(
+            [code(web.request("GET", url)), outcome(self.visitor.get_object, **self.a)], ["AccessDenied"] * 2
+        )
+        s3.put_object_acl(**self.a, ACL="public-read")
+        self.assertEqual([web.request("GET", url).data, code(web.request("DELETE", url))], [SMALL, "AccessDenied"])
+        for wrong, expected in [
+            (f"{self.account}-2/{self.bucket}/a", "NoSuchBucket"),
+            (f"{self.account}/", "InvalidURI"),
+            (f"{self.account}/other:{self.bucket}/a", "InvalidURI"),
+            (f"{ENDPOINT}/~a_b/c/d/e/f", "InvalidURI"),
+        ]:
+            self.assertEqual(code(web.request("GET", wrong)), expected, wrong)
+        self.assertEqual(outcome(self.visitor.create_bucket, Bucket="intruder"), "AccessDenied")
+
+    def test_another_account_copies_within_the_account_of_the_url(self):
+        self.neighbour.create_bucket(Bucket=self.bucket)
+        for owner, body in [(s3, SMALL), (self.neighbour, b"namesake")]:
+            owner.put_object(Bucket=self.bucket, Key="b é", Body=body)
+        self.allow("s3:GetObject", "s3:PutObject")
+        self.visitor.copy_object(**self.a, CopySource={"Bucket": self.bucket, "Key": "b é"})
+        self.assertEqual(self.read(), SMALL)
+
+    def test_conditional_write_that_cannot_be_confirmed_is_refused(self):
+        s3.put_bucket_versioning(Bucket=self.bucket, VersioningConfiguration={"Status": "Enabled"})
+        actions = ["s3:GetObject", "s3:PutObject", "s3:ListBucket", "s3:GetBucketVersioning"]
+        for further, expected in [([], ["AccessDenied", None]), (["s3:ListBucketVersions"], ["ok", b""])]:
+            self.allow(*actions, *further)
+            self.assertEqual([outcome(self.visitor.put_object, **self.a, IfNoneMatch="*"), self.read()], expected)
+
+
 class Calls(InBucket):
     def test_unknown_calls_spare_the_bucket_and_the_object(self):
         for setting in ["encryption", "ownershipControls", "metrics&id=a", "website", "invented", "uploadId=1"]:
@@ -377,6 +477,26 @@ class Calls(InBucket):
         self.assertEqual(
             s3.get_bucket_lifecycle_configuration(Bucket=self.bucket)["Rules"][0]["Expiration"], {"Days": 1}
         )
+
+    def test_concurrent_settings_are_all_kept_as_they_were_written(self):
+        statement = {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::*"}
+        policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]})
+        rules = [{"ID": name, "Status": "Enabled", "Filter": {}, "Expiration": {"Days": 1}} for name in "ba"]
+        tags, cors = [{"Key": "k", "Value": "v"}], [{"AllowedOrigins": ["*"], "AllowedMethods": ["GET"]}]
+        settings = [
+            ("policy", {"Policy": policy}, "Policy", policy),
+            ("lifecycle_configuration", {"LifecycleConfiguration": {"Rules": rules}}, "Rules", rules),
+            ("tagging", {"Tagging": {"TagSet": tags}}, "TagSet", tags),
+            ("cors", {"CORSConfiguration": {"CORSRules": cors}}, "CORSRules", cors),
+            ("versioning", {"VersioningConfiguration": {"Status": "Enabled"}}, "Status", "Enabled"),
+        ]
+        for bucket in [f"{self.bucket}-{number}" for number in range(3)]:
+            s3.create_bucket(Bucket=bucket)
+            with concurrent.futures.ThreadPoolExecutor(len(settings)) as pool:
+                for guard, (name, arguments, _, _) in zip([s3, other_guard] * 3, settings, strict=False):
+                    pool.submit(getattr(guard, f"put_bucket_{name}"), Bucket=bucket, **arguments)
+            for name, _, field, expected in settings:
+                self.assertEqual(getattr(s3, f"get_bucket_{name}")(Bucket=bucket)[field], expected)
 
     def test_object_is_locked_and_tagged_as_asked_or_not_stored(self):
         locked = {"Bucket": f"{self.bucket}-locked", "Key": "a"}

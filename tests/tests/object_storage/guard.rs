@@ -27,13 +27,17 @@ async fn run_classes(classes: &str) {
     python.env("OTHER_GUARD", format!("https://{address}"));
     let key = ["accessKey", "secretKey"].map(|field| settings[field].as_str().expect("a key"));
     python.env("GUARD_KEY", key.join(":"));
+    let neighbour = fixture.create("assets --tenant globex");
+    python.env("OTHER_KEY", format!("{}:{}", key_of(&neighbour), secret_of(&neighbour)));
+    let shown: Value = serde_json::from_str(&fixture.rempart("s3 show assets -o json")).expect("JSON");
+    python.env("PUBLIC_URL", shown["status"]["publicUrl"].as_str().expect("a URL"));
     python.arg("-c").arg(format!("{account}\nexec current-boto3 \"$0\" {classes}"));
     stdout_of(python.arg(repository().join("tests/tests/object_storage/guard.py")));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_call_does_what_s3_documents_or_is_refused() {
-    run_classes("Transfers Signatures Calls Conditions VersionedConditions").await;
+    run_classes("Transfers Signatures Addresses PublicUrls Calls Conditions VersionedConditions").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -13,6 +13,7 @@ export const en = {
   editLimits: "Edit limits",
   objects: "Objects",
   endpoint: "Endpoint",
+  publicUrl: "Public URL",
   canonicalUserId: "Canonical user ID",
 
   deleteHint: "Its access keys stop working.",
@@ -74,6 +75,7 @@ export const fr: typeof en = {
   editLimits: "Modifier les limites",
   objects: "Objets",
   endpoint: "Endpoint",
+  publicUrl: "URL publique",
   canonicalUserId: "ID d’utilisateur canonique",
 
   deleteHint: "Ses clés d’accès cesseront de fonctionner.",

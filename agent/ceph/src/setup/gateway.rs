@@ -80,6 +80,13 @@ struct GatewayRecord {
     servers: BTreeMap<String, IpAddr>,
 }
 
+impl GatewayRecord {
+    /// Returns the name below which buckets have host names. An address has none.
+    fn domain(&self) -> Option<&str> {
+        self.host.parse::<IpAddr>().is_err().then_some(&self.host)
+    }
+}
+
 /// The output of `ceph versions`.
 #[derive(Deserialize)]
 struct Versions {
@@ -135,6 +142,15 @@ pub(crate) fn run(arguments: &GatewayArguments, host: &str) -> Result<String, Ce
     s3.start(&admin, &record.authority)?;
     guard::start(&record, &s3, guard_key)?;
     admin_api.start(&admin, &record.authority)?;
+
+    if let (Some(own), Some(domain)) = (&record.own_certificate, record.domain())
+        && own.identity.check(&format!("bucket.{domain}")).is_err()
+    {
+        let _ = writeln!(
+            std::io::stderr(),
+            "Warning: the certificate is not valid for *.{domain}, so clients must be set to put the bucket in the path"
+        );
+    }
 
     if std::io::stdout().is_terminal() {
         return Ok(format!(

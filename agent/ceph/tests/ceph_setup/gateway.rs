@@ -123,5 +123,5 @@ pub(super) fn guards_of_two_servers_pass_the_tests_of_s3(server: &Server) {
     server.run(
         "nft 'add table nat; add chain nat out { type nat hook output priority -100; }; add rule nat out tcp dport 444 dnat to 192.0.2.2:443'",
     );
-    python(server, "guard.py Transfers Signatures Calls Conditions VersionedConditions");
+    python(server, "guard.py Transfers Signatures Addresses Calls Conditions VersionedConditions");
 }

@@ -80,21 +80,23 @@ const OBJECT_LOCK: Names =
     &["Days", "DefaultRetention", "Mode", "ObjectLockConfiguration", "ObjectLockEnabled", "Rule", "Years"];
 const TAGGING: Names = &["Key", "Tag", "TagSet", "Tagging", "Value"];
 
+pub(crate) const LIST_BUCKETS: &str = "ListBuckets";
 pub(crate) const CREATE_BUCKET: &str = "CreateBucket";
 pub(crate) const COMPLETE_UPLOAD: &str = "CompleteMultipartUpload";
 pub(crate) const COPY_PART: &str = "UploadPartCopy";
+pub(crate) const GET_LIFECYCLE: &str = "GetBucketLifecycleConfiguration";
 pub(crate) const PUT_LIFECYCLE: &str = "PutBucketLifecycleConfiguration";
 pub(crate) const COPY_OBJECT: &str = "CopyObject";
 
 /// A request is the first call that has its level, method and selector.
 pub(super) static CALLS: &[Call] = &[
-    Call::new("ListBuckets", Service, "GET", "").parameters(&["max-buckets"]),
+    Call::new(LIST_BUCKETS, Service, "GET", "").parameters(&["continuation-token", "max-buckets", "prefix"]),
     Call::new("GetBucketAcl", Bucket, "GET", "acl"),
     Call::new("PutBucketAcl", Bucket, "PUT", "acl").headers(&[GRANTS]).content(Document(ACL)),
     Call::new("GetBucketCors", Bucket, "GET", "cors"),
     Call::new("PutBucketCors", Bucket, "PUT", "cors").content(Document(CORS)),
     Call::new("DeleteBucketCors", Bucket, "DELETE", "cors"),
-    Call::new("GetBucketLifecycleConfiguration", Bucket, "GET", "lifecycle"),
+    Call::new(GET_LIFECYCLE, Bucket, "GET", "lifecycle"),
     Call::new(PUT_LIFECYCLE, Bucket, "PUT", "lifecycle").content(Document(LIFECYCLE)),
     Call::new("DeleteBucketLifecycle", Bucket, "DELETE", "lifecycle"),
     Call::new("GetBucketLocation", Bucket, "GET", "location"),
@@ -150,7 +152,14 @@ pub(super) static CALLS: &[Call] = &[
     Call::new("HeadBucket", Bucket, "HEAD", "").parameters(&["read-stats"]),
     Call::new(CREATE_BUCKET, Bucket, "PUT", "")
         .headers(&[GRANTS, &["x-amz-bucket-object-lock-enabled"]])
-        .content(Document(&["CreateBucketConfiguration", "LocationConstraint"])),
+        .content(Document(&[
+            "CreateBucketConfiguration",
+            "Key",
+            "LocationConstraint",
+            "Tag",
+            "Tags",
+            "Value",
+        ])),
     Call::new("DeleteBucket", Bucket, "DELETE", ""),
     Call::new("GetObjectAcl", Key, "GET", "acl").parameters(VERSION),
     Call::new("PutObjectAcl", Key, "PUT", "acl")

@@ -41,6 +41,7 @@ impl Signature {
         &self,
         credential: &Credential,
         head: &Parts,
+        full_path: &str,
         query: &Query,
         now: OffsetDateTime,
     ) -> Result<()> {
@@ -56,8 +57,7 @@ impl Signature {
         };
         let start =
             format!("{}\n{}\n{}\n{date}\n", head.method, header("content-md5"), header("content-type"));
-        let text =
-            [start.into_bytes(), amz_headers(head, query), resource(head.uri.path(), query).into_bytes()];
+        let text = [start.into_bytes(), amz_headers(head, query), resource(full_path, query).into_bytes()];
         let key = hmac::Key::new(HMAC_SHA1_FOR_LEGACY_USE_ONLY, credential.secret_key.as_bytes());
         check_signature(&STANDARD.encode(hmac::sign(&key, &text.concat())), &self.value)
     }

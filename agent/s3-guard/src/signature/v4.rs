@@ -14,6 +14,7 @@ use crate::gateway::{header_text, header_value};
 use crate::target::{Query, decode, encode_path, encode_query};
 
 pub(super) const ALGORITHM: &str = "AWS4-HMAC-SHA256";
+pub(crate) const S3: &str = "s3";
 pub(crate) const CONTENT_SHA256: &str = "x-amz-content-sha256";
 pub(crate) const UNSIGNED_PAYLOAD: &str = "UNSIGNED-PAYLOAD";
 const TIME: &[BorrowedFormatItem<'_>] = format_description!("[year][month][day]T[hour][minute][second]Z");
@@ -23,6 +24,7 @@ const MAX_VALIDITY: Duration = Duration::days(7);
 pub(crate) struct Signature {
     pub(super) access_key: String,
     region: String,
+    service: &'static str,
     time: String,
     signed_headers: String,
     payload_hash: String,
@@ -32,25 +34,32 @@ pub(crate) struct Signature {
 }
 
 impl Signature {
-    pub(super) fn from_header(fields: &str, headers: &HeaderMap) -> Option<Signature> {
+    pub(super) fn from_header(
+        fields: &str,
+        headers: &HeaderMap,
+        service: &'static str,
+        payload_hash: &str,
+    ) -> Option<Signature> {
         let field = |name: &str| fields.split(',').find_map(|field| field.trim().strip_prefix(name));
-        let (access_key, region) = parse_credential(field("Credential=")?)?;
+        let (access_key, region) = parse_credential(field("Credential=")?, service)?;
         Some(Signature {
             access_key,
             region,
+            service,
             time: header_text(headers, "x-amz-date").to_owned(),
             signed_headers: field("SignedHeaders=")?.to_owned(),
-            payload_hash: headers.get(CONTENT_SHA256)?.to_str().ok()?.to_owned(),
+            payload_hash: Some(payload_hash).filter(|hash| !hash.is_empty())?.to_owned(),
             validity: None,
             value: field("Signature=")?.to_owned(),
         })
     }
 
     pub(super) fn from_query(query: &Query) -> Option<Signature> {
-        let (access_key, region) = parse_credential(query.get("X-Amz-Credential")?)?;
+        let (access_key, region) = parse_credential(query.get("X-Amz-Credential")?, S3)?;
         Some(Signature {
             access_key,
             region,
+            service: S3,
             time: query.get("X-Amz-Date")?.clone(),
             signed_headers: query.get("X-Amz-SignedHeaders")?.clone(),
             payload_hash: query
@@ -88,7 +97,7 @@ impl Signature {
         let path = encode_path(&decode(head.uri.path())?);
         let query = encode_query(query.iter().filter(|(name, _)| *name != "X-Amz-Signature"));
         let hash = hash_request(&head.method, &path, &query, &head.headers, &signed, &self.payload_hash);
-        let signer = Signer::new(credential, &self.time, &self.region);
+        let signer = Signer::new(credential, &self.time, &self.region, self.service);
         check_signature(&signer.sign(ALGORITHM, &hash), &self.value)?;
         Ok(ChunkSigner { signer, previous: self.value.clone() })
     }
@@ -109,9 +118,10 @@ impl Signature {
     }
 }
 
-/// Returns the access key and the region of `KEY/DATE/REGION/s3/aws4_request`.
-pub(crate) fn parse_credential(text: &str) -> Option<(String, String)> {
-    let (rest, region) = text.strip_suffix("/s3/aws4_request")?.rsplit_once('/')?;
+/// Returns the access key and the region of `KEY/DATE/REGION/SERVICE/aws4_request`.
+pub(crate) fn parse_credential(text: &str, service: &str) -> Option<(String, String)> {
+    let (rest, region) =
+        text.strip_suffix("/aws4_request")?.strip_suffix(service)?.strip_suffix('/')?.rsplit_once('/')?;
     let (access_key, _date) = rest.rsplit_once('/')?;
     Some((access_key.to_owned(), region.to_owned()))
 }
@@ -131,7 +141,7 @@ pub(crate) fn sign(
     let mut signed: Vec<&str> = headers.keys().map(HeaderName::as_str).filter(is_signed).collect();
     signed.sort_unstable();
     // The gateway accepts any region in a signature.
-    let signer = Signer::new(credential, &time, "us-east-1");
+    let signer = Signer::new(credential, &time, "us-east-1", S3);
     let authorization = format!(
         "{ALGORITHM} Credential={}/{}, SignedHeaders={}, Signature={}",
         credential.access_key,
@@ -173,8 +183,8 @@ struct Signer {
 }
 
 impl Signer {
-    fn new(credential: &Credential, time: &str, region: &str) -> Signer {
-        let scope = [time.split('T').next().unwrap_or_default(), region, "s3", "aws4_request"];
+    fn new(credential: &Credential, time: &str, region: &str, service: &str) -> Signer {
+        let scope = [time.split('T').next().unwrap_or_default(), region, service, "aws4_request"];
         let mut key = hmac::Key::new(HMAC_SHA256, format!("AWS4{}", credential.secret_key).as_bytes());
         for part in scope {
             key = hmac::Key::new(HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref());

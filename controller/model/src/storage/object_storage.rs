@@ -9,7 +9,7 @@ mod gateway;
 mod reports;
 mod workflows;
 
-pub use desired::{DesiredAccount, Removal, gateway_user, is_gateway_user};
+pub use desired::{DesiredAccount, Removal, gateway_tenant, gateway_user, is_gateway_user};
 pub use gateway::check_separate_ceph;
 pub(crate) use gateway::{backup_destinations_affected_by, explain_shared_ceph};
 pub(crate) use reports::distrust_account;

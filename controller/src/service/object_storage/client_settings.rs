@@ -37,13 +37,12 @@ impl S3Connection<'_> {
                 .map(|pem| rempart_model::normalise_pem(pem) + "\n"),
             ..ClientSettings::default()
         };
-        // Since 2025, AWS's clients add checksums by default, in an encoding that older gateways reject or store with the object.
+        // Without the first variable, Terraform would call other services at AWS.
         settings.env = format!(
-            "export AWS_ENDPOINT_URL_S3='{endpoint}'
+            "export AWS_ENDPOINT_URL='{endpoint}' AWS_ENDPOINT_URL_S3='{endpoint}'
 export AWS_REGION={region} AWS_DEFAULT_REGION={region}
 export AWS_ACCESS_KEY_ID={access_key}
 export AWS_SECRET_ACCESS_KEY={secret_key}
-export AWS_REQUEST_CHECKSUM_CALCULATION=when_required AWS_RESPONSE_CHECKSUM_VALIDATION=when_required
 {}",
             if_private(format!("export AWS_CA_BUNDLE='{ca_file}'\n"))
         );
@@ -53,8 +52,6 @@ endpoint_url = {endpoint}
 region = {region}
 aws_access_key_id = {access_key}
 aws_secret_access_key = {secret_key}
-request_checksum_calculation = when_required
-response_checksum_validation = when_required
 {}s3 =
   addressing_style = path
 ",
@@ -74,7 +71,7 @@ secret_access_key = {secret_key}
             ))
         );
         settings.terraform = format!(
-            r#"# Create the bucket first, and export the account's environment variables. Terraform needs those for checksums too.
+            r#"# Create the bucket first, and export the account's environment variables.
 terraform {{
   backend "s3" {{
     bucket                      = "terraform-state"
@@ -87,7 +84,6 @@ terraform {{
     skip_metadata_api_check     = true
     skip_region_validation      = true
     skip_requesting_account_id  = true
-    skip_s3_checksum            = true
 {}  }}
 }}
 "#,

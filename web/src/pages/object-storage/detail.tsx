@@ -73,6 +73,7 @@ function Account({ view, scope }: Props) {
       <dl class="facts long">
         <Fact term={t.endpoint}>{status.endpoint && <CopyRow text={status.endpoint} />}</Fact>
         <Fact term={t.region}>{status.region && <CopyRow text={status.region} />}</Fact>
+        <Fact term={t.publicUrl}>{status.publicUrl && <CopyRow text={status.publicUrl} />}</Fact>
         <Fact term={t.canonicalUserId}>
           <code>{status.canonicalUserId}</code>
         </Fact>

@@ -57,11 +57,10 @@ impl Identity {
         Ok(Identity { chain: parameters.self_signed(&key)?.pem(), key: key.serialize_pem() })
     }
 
-    /// Issues a server's certificate for a host name or an address, as this authority.
-    pub(super) fn issue(&self, subject: &str) -> Result<Identity, CephError> {
+    /// Issues a server's certificate for host names or addresses, as this authority.
+    pub(super) fn issue(&self, subjects: Vec<String>) -> Result<Identity, CephError> {
         let issuer = Issuer::from_ca_cert_pem(&self.chain, KeyPair::from_pem(&self.key)?)?;
-        let (key, mut parameters) =
-            (KeyPair::generate()?, parameters(vec![subject.to_owned()], "Rempart object storage")?);
+        let (key, mut parameters) = (KeyPair::generate()?, parameters(subjects, "Rempart object storage")?);
         parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         // Python's strict verification requires this extension.
         parameters.use_authority_key_identifier_extension = true;
@@ -130,7 +129,8 @@ mod tests {
     #[test]
     fn a_certificate_needs_its_own_key_and_the_name_of_the_url() {
         let authority = Identity::new_authority().unwrap();
-        let [own, other] = ["*.example.eu", "192.0.2.1"].map(|subject| authority.issue(subject).unwrap());
+        let [own, other] =
+            ["*.example.eu", "192.0.2.1"].map(|subject| authority.issue(vec![subject.to_owned()]).unwrap());
         own.check("s3.example.eu").unwrap();
         other.check("192.0.2.1").unwrap();
         assert!(own.check("s3.example.fr").unwrap_err().to_string().contains("not valid for s3.example.fr"));
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn one_file_from_windows_can_hold_the_key_and_the_chain() {
-        let own = Identity::new_authority().unwrap().issue("s3.example.eu").unwrap();
+        let own = Identity::new_authority().unwrap().issue(vec!["s3.example.eu".to_owned()]).unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, format!("\u{feff}{}{}", own.key, own.chain).replace('\n', "\r\n")).unwrap();
         let read = OwnCertificate::read(file.path(), file.path(), Some(file.path())).unwrap();

@@ -102,7 +102,7 @@ impl Daemon {
             let mut frontend = format!("beast {} tcp_nodelay=1", self.listener());
             let tls = directory.join("tls.pem");
             if let Some(subject) = &self.subject {
-                files::replace(&tls, &authority.issue(subject)?.to_pem(), 0o600)?;
+                files::replace(&tls, &authority.issue(vec![subject.clone()])?.to_pem(), 0o600)?;
                 frontend += &format!(" ssl_certificate={}", tls.display());
             }
             give_to_ceph(&directory)?;

@@ -37,14 +37,18 @@ pub(super) fn start(record: &GatewayRecord, daemon: &Daemon, key: UserKey) -> Re
     let wildcard: IpAddr = if has_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
     let listen = SocketAddr::new(wildcard, record.port);
     let own = record.own_certificate.as_ref().map(|own| &own.identity);
+    let domain = record.domain();
+    let names =
+        Vec::from_iter([record.host.clone()].into_iter().chain(domain.map(|domain| format!("*.{domain}"))));
     // A certificate from the private authority would differ each time, so the stamp has that of the authority.
     let stamp = daemon.directory().join("guard-started-with");
     let started_with =
-        format!("{listen}\n{}\n{}\n{}", record.host, key.access_key, own.unwrap_or(&record.authority).chain);
+        format!("{listen}\n{names:?}\n{}\n{}", key.access_key, own.unwrap_or(&record.authority).chain);
     if files::read(&stamp).ok().as_ref() != Some(&started_with) || !Path::new(SETTINGS_FILE).exists() {
         let settings = GuardSettings {
             listen,
-            tls: own.cloned().map_or_else(|| record.authority.issue(&record.host), Ok)?.to_pem(),
+            domain: domain.map(str::to_owned),
+            tls: own.cloned().map_or_else(|| record.authority.issue(names), Ok)?.to_pem(),
             gateway: daemon.address,
             access_key: key.access_key,
             secret_key: key.secret_key,

@@ -59,9 +59,11 @@ impl SpecRules for ObjectStorageAccountSpec {
         (bytes > 0).then(|| Meters::of_storage(bytes))
     }
 
-    fn status(&self, state: &State, _object: &Object, fields: &mut StatusFields) {
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
         let Some((_, gateway)) = state.object_gateway() else { return };
-        fields.set("endpoint", gateway.endpoint.trim_end_matches('/'));
+        let (endpoint, urn) = (gateway.endpoint.trim_end_matches('/'), &object.urn);
+        fields.set("endpoint", endpoint);
+        fields.set("publicUrl", format!("{endpoint}/~{}/{}/{}", urn.tenant(), urn.workspace(), urn.name()));
         fields.set("region", gateway.region());
         fields.set_some("caCertificate", gateway.ca_certificate.as_deref().map(normalise_pem));
     }

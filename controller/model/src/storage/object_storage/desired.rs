@@ -9,10 +9,15 @@ use crate::core::state::State;
 /// The prefix of the gateway's users that Rempart creates.
 const USER_PREFIX: &str = "rempart_";
 
-/// Returns the gateway's user for an account, as `TENANT$USER`. A tenant of its own gives each account its own bucket names, and
-/// the uid keeps a later account of the same name from inheriting anything.
+/// Returns the gateway's tenant for an account. A tenant of its own gives each account its own bucket names, and the uid keeps a
+/// later account of the same name from inheriting anything.
+pub fn gateway_tenant(account: Uuid) -> String {
+    format!("{USER_PREFIX}{}", account.simple())
+}
+
+/// Returns the gateway's user for an account, as `TENANT$USER`.
 pub fn gateway_user(account: Uuid) -> String {
-    format!("{USER_PREFIX}{}$account", account.simple())
+    format!("{}$account", gateway_tenant(account))
 }
 
 /// Returns whether `user` is the [`gateway_user`] of any possible account.

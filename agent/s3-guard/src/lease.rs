@@ -1,4 +1,4 @@
-//! A lock on one object's name, which the guards of all servers respect.
+//! A lock on one object's name or on a bucket's settings, which the guards of all servers respect.
 //!
 //! It is an object in an unversioned bucket of the guard's own user, because the gateway creates and replaces those atomically. Its
 //! holder renews it, so a lease that has not changed for [`DURATION`] belongs to a guard that has died.
@@ -16,6 +16,8 @@ use crate::payload::checksum::Algorithm;
 use crate::target::Target;
 
 const BUCKET: &str = "leases";
+/// The time for which a request waits for other holders.
+const MAX_WAIT: Duration = Duration::from_secs(20);
 const DURATION: Duration = Duration::from_secs(60);
 const RENEW_EVERY: Duration = Duration::from_secs(10);
 /// The part of [`DURATION`] in which the holder may act. The rest allows for slow requests, and for the difference of clocks.
@@ -31,8 +33,26 @@ pub(crate) struct Lease<'a> {
 }
 
 impl<'a> Lease<'a> {
+    /// Waits for the lease on `subject`, and returns `None` if that takes too long. An error of `check` ends the wait.
+    pub(crate) async fn acquire<F: Future<Output = Result<()>>>(
+        gateway: &'a Gateway,
+        subject: &str,
+        check: impl Fn() -> F,
+    ) -> Result<Option<Lease<'a>>> {
+        let started_at = Instant::now();
+        while started_at.elapsed() < MAX_WAIT {
+            if let Some(lease) = Lease::try_acquire(gateway, subject).await? {
+                return Ok(Some(lease));
+            }
+            let jitter = Duration::from_micros(u64::from(Uuid::new_v4().as_bytes()[0]) * 100);
+            tokio::time::sleep(jitter + started_at.elapsed() / 4).await;
+            check().await?;
+        }
+        Ok(None)
+    }
+
     /// Takes the lease on `subject`, unless another request has it.
-    pub(super) async fn try_acquire(gateway: &'a Gateway, subject: &str) -> Result<Option<Lease<'a>>> {
+    async fn try_acquire(gateway: &'a Gateway, subject: &str) -> Result<Option<Lease<'a>>> {
         let name = hex::encode(Algorithm::Sha256.digest(subject.as_bytes()));
         let mut lease = Lease { gateway, name, etag: String::new(), renewed_at: Instant::now() };
         if lease.write().await? {
@@ -78,12 +98,12 @@ impl<'a> Lease<'a> {
         GatewayRequest::new(method, Target::new(BUCKET, &self.name, &[]), Some(self.gateway.own_key()))
     }
 
-    pub(super) fn is_safe(&self) -> bool {
+    pub(crate) fn is_safe(&self) -> bool {
         self.renewed_at.elapsed() < SAFE_DURATION
     }
 
     /// Renews the lease until `work` has ended.
-    pub(super) async fn hold_during<T>(&mut self, work: impl Future<Output = T>) -> T {
+    pub(crate) async fn hold_during<T>(&mut self, work: impl Future<Output = T>) -> T {
         let (done, mut is_done) = tokio::sync::oneshot::channel::<()>();
         let work = async {
             let _done = done;
@@ -98,7 +118,7 @@ impl<'a> Lease<'a> {
         tokio::join!(work, renew).0
     }
 
-    pub(super) async fn release(self) {
+    pub(crate) async fn release(self) {
         // The gateway cannot delete conditionally, and an older lease may be another guard's by now.
         if self.is_safe() {
             let _ = self.gateway.call(&self.request(Method::DELETE), "").await;
