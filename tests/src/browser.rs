@@ -109,7 +109,7 @@ impl Browser {
     ) -> BrowserResponse {
         let mut request = self.request(method, path);
         for (name, value) in headers {
-            request = request.header(*name, *value);
+            request = request.header(*name, value.as_bytes());
         }
         if let Some(body) = body {
             request = request.json(body);

@@ -43,7 +43,7 @@ pub(super) async fn take(context: RequestContext, request: HttpRequest) -> HttpR
     let summary = serde_json::to_string(&summary).unwrap_or_default();
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
-    if let Ok(value) = HeaderValue::from_str(&summary) {
+    if let Ok(value) = HeaderValue::from_bytes(summary.as_bytes()) {
         headers.insert(HeaderName::from_static(BACKUP_HEADER), value);
     }
     Ok(response)

@@ -83,7 +83,8 @@ pub(super) async fn read(context: RequestContext, mut request: HttpRequest) -> H
     let part = resolve_range(range, file.head.size_bytes)?;
     let tag: String = hex::encode(&file.head.tag);
     let answer = head(range.map(|_| &part), file.head.size_bytes, &tag, &file.head.sha256);
-    let answer = answer.header("rempart-disk-serial", &file.serial).body(Body::from_stream(file.bytes()));
+    let answer =
+        answer.header("rempart-disk-serial", file.serial.as_bytes()).body(Body::from_stream(file.bytes()));
     answer.map_err(|_| ApiError::internal())
 }
 

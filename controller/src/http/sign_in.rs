@@ -96,7 +96,7 @@ async fn redirect<const N: usize>(
     to: &str,
     cookies: [(header::HeaderName, String); N],
 ) -> Response {
-    let Ok(to) = HeaderValue::from_str(to) else {
+    let Ok(to) = HeaderValue::from_bytes(to.as_bytes()) else {
         return not_signed_in(settings, "The redirect URL is invalid. Contact the operator of this cloud.")
             .await;
     };
