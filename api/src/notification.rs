@@ -55,6 +55,7 @@ pub enum Topic {
     Budgets,
     Certificates,
     Credentials,
+    Quotas,
 }
 
 /// The language of a channel's messages.

@@ -69,7 +69,7 @@ pub(crate) struct Create {
     #[arg(long, group = "destination")]
     url: Option<String>,
     /// Comma-separated topics (default: all)
-    #[arg(long, value_delimiter = ',', value_parser = ["failover", "maintenance", "backups", "budgets", "certificates", "credentials"])]
+    #[arg(long, value_delimiter = ',', value_parser = ["failover", "maintenance", "backups", "budgets", "certificates", "credentials", "quotas"])]
     topics: Option<Vec<String>>,
     /// Language of the messages (default: en)
     #[arg(long, value_parser = ["en", "fr"])]

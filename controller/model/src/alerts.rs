@@ -12,6 +12,7 @@ use crate::core::command::{NotificationCommand, NotificationStep};
 use crate::core::object::{AlertKey, Detail, EventType};
 use crate::core::spec::Spec;
 use crate::core::state::State;
+use crate::core::version::ClusterVersion;
 use crate::notifications::queue::affected;
 use crate::storage::backups::overdue_volumes;
 
@@ -86,6 +87,12 @@ impl State {
             raise((event, budget.uid), Some(affected(&budget.urn, Some(amounts))));
             // The warning still holds, so that it is not sent when the rate falls below the amount again.
             raise((EventType::BudgetWarning, budget.uid), None);
+        }
+        if self.core.version >= ClusterVersion::WITH_QUOTA_WARNINGS {
+            for account in of_kind(Kind::ObjectStorageAccount) {
+                let Some(amounts) = account.nearly_full() else { continue };
+                raise((EventType::QuotaWarning, account.uid), Some(affected(&account.urn, Some(amounts))));
+            }
         }
         for certificate in of_kind(Kind::Certificate) {
             let Some(expiry) = certificate.endangered_expiry(now) else { continue };

@@ -133,6 +133,10 @@ fn english(event: EventType) -> (&'static str, &'static str) {
             "A budget is exceeded",
             "The monthly rate is above these budgets. Nothing is stopped; delete or shrink resources, or raise the budget.",
         ),
+        EventType::QuotaWarning => (
+            "S3 accounts are nearly full",
+            "These S3 accounts have used most of their quota, beyond which uploads fail. Delete objects, or raise the quota.",
+        ),
         EventType::CertificateExpiring => (
             "Certificates expire soon",
             "These certificates expire soon. Upload renewed ones; the status of an automatic certificate says why it was not renewed.",
@@ -204,6 +208,10 @@ fn french(event: EventType) -> (&'static str, &'static str) {
         EventType::BudgetExceeded => (
             "Un budget est dépassé",
             "Le coût mensuel dépasse ces budgets. Rien n’est arrêté. Supprimez ou réduisez des ressources, ou augmentez le budget.",
+        ),
+        EventType::QuotaWarning => (
+            "Des comptes S3 sont presque pleins",
+            "Ces comptes S3 approchent de leur quota, au-delà duquel les envois échouent. Supprimez des objets ou augmentez le quota.",
         ),
         EventType::CertificateExpiring => (
             "Des certificats expirent bientôt",

@@ -68,6 +68,7 @@ event_types! {
     CertificateExpired = "certificate.expired" in Some(Topic::Certificates),
     CredentialsChanged = "credentials.changed" in Some(Topic::Credentials),
     BackupRefused = "backup.refused" in Some(Topic::Backups),
+    QuotaWarning = "quota.warning" in Some(Topic::Quotas),
 }
 
 impl EventType {

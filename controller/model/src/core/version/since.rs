@@ -2,6 +2,7 @@
 
 use rempart_api::Kind;
 use rempart_api::load_balancer::Frontend;
+use rempart_api::notification::Topic;
 use rempart_api::tenancy::Quota;
 
 use super::ClusterVersion;
@@ -150,6 +151,11 @@ impl Spec {
             Spec::WorkspaceQuota(workspace) => of_quota(&workspace.quota),
             Spec::Host(host) if host.bmc_url.is_some() => ClusterVersion::WITH_FAILOVER,
             Spec::Host(host) if host.cpu_model.is_some() => ClusterVersion::WITH_GUEST_HARDWARE,
+            Spec::NotificationChannel(channel)
+                if channel.topics.iter().flatten().any(|topic| *topic == Topic::Quotas) =>
+            {
+                ClusterVersion::WITH_QUOTA_WARNINGS
+            }
             Spec::BackupBucket(bucket) if bucket.same_disk => ClusterVersion::WITH_GUARDED_BACKUP_BUCKETS,
             Spec::BackupSchedule(schedule) if schedule.all_volumes => {
                 ClusterVersion::WITH_WORKSPACE_SCHEDULES

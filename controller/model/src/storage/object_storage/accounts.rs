@@ -9,11 +9,24 @@ use super::workflows::{access_key_id, new_key};
 use crate::core::explanation::{Explanation, FleetCauses};
 use crate::core::object::{Detail, Meters, Object};
 use crate::core::refusal::{FieldError, Refusal};
-use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, check_range, without};
+use crate::core::spec::{Admission, Admitted, Spec, SpecRules, StatusFields, check_range, without};
 use crate::core::state::State;
 use crate::core::state::usage::UsageSums;
 use crate::core::tx::{ObjectChange, Tx};
 use crate::network::certificates::facts::normalise_pem;
+
+/// The share of its quota at which an account is reported. The recorded usage can be a tenth too low.
+const WARNING_PERCENT: u64 = 80;
+
+impl Object {
+    /// Returns the usage and the quota of an account, if it is nearly full.
+    pub(crate) fn nearly_full(&self) -> Option<String> {
+        let Spec::ObjectStorageAccount(spec) = &self.spec else { return None };
+        let bytes = self.account_detail()?.usage?.bytes;
+        let percent = bytes.saturating_mul(100) / (u64::from(spec.quota_gb) << 30);
+        (percent >= WARNING_PERCENT).then(|| format!("{percent} % / {} GB", spec.quota_gb))
+    }
+}
 
 fn is_unavailable(gateway: &Object) -> bool {
     gateway.gateway_report().is_some_and(|report| report.health == GatewayHealth::Unavailable)

@@ -362,3 +362,20 @@ fn random_requests_never_purge_unasked_or_revive_a_key() {
         }
     }
 }
+
+#[test]
+fn nearly_full_account_is_reported_once_until_it_has_room_again() {
+    let mut world = World::with_account();
+    world.subscribe();
+    for (used_gb, quota_gb, expected) in [
+        (79, 100, &[][..]),
+        (80, 100, &["quota.warning assets (80 % / 100 GB)"]),
+        (99, 100, &[]),
+        (99, 200, &[]),
+        (99, 50, &["quota.warning assets (198 % / 50 GB)"]),
+    ] {
+        world.put(&s3_account(), json!({ "quotaGB": quota_gb })).unwrap();
+        world.account_event(holding(used_gb << 30, 1));
+        assert_eq!(world.deliver("hook"), expected, "{used_gb} of {quota_gb}");
+    }
+}
