@@ -30,7 +30,7 @@ fn a_workbook_that_unpacks_beyond_the_limit_is_refused() {
         ),
         (
             "xl/_rels/workbook.xml.rels",
-            r#"<Relationships><Relationship Id="a" Target="worksheets/a.xml"/></Relationships>"#,
+            r#"<Relationships><Relationship Id="a" Type="a/worksheet" Target="worksheets/a.xml"/></Relationships>"#,
         ),
         ("xl/sharedStrings.xml", &format!("<sst><si><t>{text}</t></si></sst>")),
         (

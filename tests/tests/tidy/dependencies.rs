@@ -229,7 +229,7 @@ pub(crate) fn inside_the_controller(tree: &SourceTree) -> Vec<Finding> {
             ));
             continue;
         };
-        for path in rust::paths(&file.code) {
+        for path in rust::paths(file.code()) {
             let Some(target) = top_level(&path, &current).filter(|target| modules.contains(*target)) else {
                 continue;
             };
@@ -296,10 +296,10 @@ pub(crate) fn behind_adapters(tree: &SourceTree) -> Vec<Finding> {
     for (library, home, manifest) in ADAPTERS {
         let rows = || ADAPTERS.iter().filter(|(other, ..)| other == library);
         let is_home = |file: &SourceFile| rows().any(|(_, home, _)| file.path.starts_with(home));
-        for file in tree.rust().filter(|file| !is_home(file) && file.code.contains(library)) {
+        for file in tree.rust().filter(|file| !is_home(file) && file.code().contains(library)) {
             let uses_library =
                 |path: &CodePath| path.first() == *library && (path.imported || path.segments.len() > 1);
-            if let Some(path) = rust::paths(&file.code).into_iter().find(uses_library) {
+            if let Some(path) = rust::paths(file.code()).into_iter().find(uses_library) {
                 let next = format!("add a wrapper in {home} and call that");
                 findings.push(Finding::new(
                     file.line(path.offset),

@@ -218,8 +218,8 @@ fn check_naps(tree: &SourceTree, exceptions: Exceptions) -> Vec<Finding> {
     for file in &tree.files {
         let is_fixture = file.path.starts_with("demo/");
         let code = match (file.is_rust(), file.is_test() || is_fixture) {
-            (true, true) => file.code.clone(),
-            (true, false) => rust::only_tests(&file.code),
+            (true, true) => file.code().to_owned(),
+            (true, false) => rust::only_tests(file.code()),
             (false, true) if !file.path.ends_with(".md") => file.text.clone(),
             (false, _) => continue,
         };

@@ -37,8 +37,10 @@ fn check_page(tree: &SourceTree, path: &str, header: &str) -> Vec<Finding> {
         }
         for (path, name) in cited {
             let path = format!("{path}.rs");
-            let found =
-                tree.files.iter().any(|file| file.path == path && file.code.contains(&format!("fn {name}(")));
+            let found = tree
+                .files
+                .iter()
+                .any(|file| file.path == path && file.code().contains(&format!("fn {name}(")));
             if !found {
                 let next =
                     "cite the test that covers it now; if none exists, document that the case is not handled";

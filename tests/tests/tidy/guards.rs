@@ -46,7 +46,10 @@ fn why_not_in_ci(tree: &SourceTree, test: &str) -> Option<String> {
         let attributes = before.rsplit(['{', '}', ';']).next().unwrap_or_default();
         attributes.contains("test") && !attributes.contains("ignore")
     };
-    if !tree.rust().any(|file| is_enabled(&file.code)) {
+    // Most tests are in a file that is named after their module.
+    let module = test.rsplit("::").nth(1).unwrap_or_default();
+    let likely = tree.rust().filter(|file| file.path.contains(module));
+    if !likely.chain(tree.rust()).any(|file| file.text.contains(&signature) && is_enabled(file.code())) {
         return Some("names a test that does not exist, or is marked #[ignore]".to_owned());
     }
     None

@@ -235,7 +235,7 @@ fn shared_methods<'a>(order: &LayeredFolder, files: &'a [(&SourceFile, String)])
 
 pub(crate) fn rule(tree: &SourceTree, order: &LayeredFolder) -> Vec<Finding> {
     let sources = tree.below(order.root).filter(|file| file.is_rust() && !file.is_test());
-    let files: Vec<_> = sources.map(|file| (file, rust::without_tests(&file.code))).collect();
+    let files: Vec<_> = sources.map(|file| (file, rust::without_tests(file.code()))).collect();
     let (methods, mut findings) = (shared_methods(order, &files), Vec::new());
     for (file, code) in &files {
         let module = order.module_path(file);

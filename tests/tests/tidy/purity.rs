@@ -66,7 +66,7 @@ pub(crate) fn rule(tree: &SourceTree) -> Vec<Finding> {
         if !file.is_rust() || file.is_test() || file.path.starts_with("controller/model/benches/") {
             continue;
         }
-        let code = rust::without_tests(&file.code);
+        let code = rust::without_tests(file.code());
         let mut add = |at: usize, message: &str, next: &str| {
             findings.push(Finding::new(file.line(at), format!("the model uses {message}"), WHY, next));
         };

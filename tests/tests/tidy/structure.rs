@@ -53,8 +53,8 @@ pub(crate) fn descriptive_names(tree: &SourceTree) -> Vec<Finding> {
             findings.push(Finding::new(&file.path, format!("is called {part}"), why, next));
         }
         if file.is_rust() {
-            for at in rust::word_offsets(&file.code, "mod") {
-                let name = file.code[at + 3..].trim_start();
+            for at in rust::word_offsets(file.code(), "mod") {
+                let name = file.code()[at + 3..].trim_start();
                 let name = name.split(|one: char| !one.is_alphanumeric() && one != '_').next().unwrap_or("");
                 if GENERIC_NAMES.contains(&name) {
                     findings.push(Finding::new(file.line(at), format!("has a module {name}"), why, next));
@@ -129,7 +129,7 @@ pub(crate) fn unsafe_code(tree: &SourceTree) -> Vec<Finding> {
 fn check_unsafe(tree: &SourceTree, exceptions: Exceptions) -> Vec<Finding> {
     let naming: Vec<(&SourceFile, usize)> = tree
         .rust()
-        .filter_map(|file| rust::word_offsets(&file.code, "unsafe").next().map(|at| (file, at)))
+        .filter_map(|file| rust::word_offsets(file.code(), "unsafe").next().map(|at| (file, at)))
         .collect();
     let needed: Vec<&str> = naming.iter().map(|(file, _)| file.path.as_str()).collect();
     let unlisted = naming.iter().filter(|(file, _)| !is_listed(exceptions, file));

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::sync::OnceLock;
 
 use crate::rust;
 
@@ -11,15 +12,21 @@ pub(crate) struct SourceFile {
     pub(crate) path: String,
     /// Empty for a binary file.
     pub(crate) text: String,
-    /// For Rust, the text with comments and literals blanked and offsets preserved. For other files, the text.
-    pub(crate) code: String,
+    code: OnceLock<String>,
 }
 
 impl SourceFile {
     pub(crate) fn new(path: &str, text: &str) -> SourceFile {
-        let code =
-            if path.ends_with(".rs") { rust::blank_comments_and_literals(text) } else { text.to_owned() };
-        SourceFile { path: path.to_owned(), text: text.to_owned(), code }
+        SourceFile { path: path.to_owned(), text: text.to_owned(), code: OnceLock::new() }
+    }
+
+    /// Returns the text of Rust with comments and literals blanked and offsets preserved, and any other text as it is.
+    pub(crate) fn code(&self) -> &str {
+        if self.is_rust() {
+            self.code.get_or_init(|| rust::blank_comments_and_literals(&self.text))
+        } else {
+            &self.text
+        }
     }
 
     /// Returns `path:line` for a byte offset in `text` or `code`.
