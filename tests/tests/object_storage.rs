@@ -203,6 +203,21 @@ async fn accounts_are_isolated_and_lose_objects_only_to_a_purge() {
 
     // An account that has just lost its last bucket can be deleted at once.
     fixture.rempart("s3 delete-bucket assets photos --tenant globex");
+    let changes = |tenant: &str| {
+        let trail: Value =
+            serde_json::from_str(&fixture.rempart(&format!("audit --tenant {tenant} -o json")))
+                .expect("JSON");
+        let of_buckets =
+            trail.as_array().expect("a list").iter().filter(|entry| entry["accepted"] == true).filter_map(
+                |entry| {
+                    let bucket = entry["subject"].as_str()?.strip_prefix("bucket ")?.split_once(": ")?.0;
+                    Some(format!("{} {} {bucket}", entry["actor"].as_str()?, entry["action"].as_str()?))
+                },
+            );
+        std::collections::BTreeSet::from_iter(of_buckets)
+    };
+    assert_eq!(Vec::from_iter(changes("acme")), ["alice create-bucket photos", "alice create-bucket vault"]);
+    assert_eq!(Vec::from_iter(changes("globex")), ["alice delete-bucket photos"]);
     fixture.rempart("s3 delete assets --yes --tenant globex");
     assert!(!fixture.users().contains("$account") && !fixture.users().contains("alias"));
 }

@@ -116,6 +116,8 @@ fn row(entry: &AuditEntry) -> Vec<Cell> {
             parts.map_or(entry.subject.as_str(), |(_, path)| path)
         }
     };
+    let bucket = entry.subject.strip_prefix("bucket ").and_then(|rest| rest.split_once(": "));
+    let subject = bucket.map_or_else(|| subject.to_owned(), |(name, _)| format!("{subject}/buckets/{name}"));
     let (result, tone) = match (&entry.reason, entry.accepted) {
         (_, true) => ("accepted".to_owned(), Tone::Good),
         (Some(why), false) => (format!("refused: {why}"), Tone::Bad),

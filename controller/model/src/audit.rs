@@ -34,7 +34,7 @@ impl Tx {
     pub(crate) fn record_audit(&mut self, command: &AuditCommand) -> Outcome {
         match command {
             // The replica writes their rows.
-            AuditCommand::Refused(_) => {}
+            AuditCommand::Refused(_) | AuditCommand::Bucket(_) => {}
             AuditCommand::Checkpoint(checkpoint, tree) => {
                 let audit = Arc::make_mut(&mut self.state.core.audit);
                 // Several controllers may sign at once, and only the first may continue the tree.

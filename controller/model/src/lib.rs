@@ -53,14 +53,14 @@ pub use self::core::command::sessions::{NewSession, SessionCommand};
 pub use self::core::command::users::{UserCommand, UserEvent};
 pub use self::core::command::{
     AdoptCommand, AgreedDigest, AuditCommand, AuditState, BackupAttempt, BackupCommand, BackupEvent,
-    BatchCommand, BatchOrigin, BatchStep, BillingCommand, CaptureCommand, Command, CompareCommand,
-    DeleteCommand, DigestCommand, EnrolCommand, ExpectedVersion, ExpireCommand, ExpiredObject,
-    FailoverCommand, FailoverStep, FetchedKit, FillCommand, FoundCommand, HostAction, HostAddressesCommand,
-    HostCommand, HostName, HostSeen, InstanceCommand, InstanceReport, InventoryItem, InventoryKind,
-    MigrationCommand, MigrationEvent, MigrationReport, MovedVolume, NotificationCommand, NotificationStep,
-    ObjectReport, ObjectStorageCommand, ObjectStorageEvent, OrphanAction, OrphanCommand, PlaceCommand,
-    PowerAction, PowerCommand, PutCommand, RecoveryCommand, RecoveryState, RedeemCommand, RefusedCall,
-    ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, ResumeCommand, RevertCommand,
+    BatchCommand, BatchOrigin, BatchStep, BillingCommand, BucketCall, CaptureCommand, Command,
+    CompareCommand, DeleteCommand, DigestCommand, EnrolCommand, ExpectedVersion, ExpireCommand,
+    ExpiredObject, FailoverCommand, FailoverStep, FetchedKit, FillCommand, FoundCommand, HostAction,
+    HostAddressesCommand, HostCommand, HostName, HostSeen, InstanceCommand, InstanceReport, InventoryItem,
+    InventoryKind, MigrationCommand, MigrationEvent, MigrationReport, MovedVolume, NotificationCommand,
+    NotificationStep, ObjectReport, ObjectStorageCommand, ObjectStorageEvent, OrphanAction, OrphanCommand,
+    PlaceCommand, PowerAction, PowerCommand, PutCommand, RecoveryCommand, RecoveryState, RedeemCommand,
+    RefusedCall, ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, ResumeCommand, RevertCommand,
     ScheduleCommand, SnapshotsReport, StoredControlPlane, TakenSnapshot, TokenUse, UnlockCommand,
     UpgradeCommand, VolumeReport, WindDownCommand,
 };

@@ -55,17 +55,13 @@ pub(super) async fn create_bucket(context: RequestContext, mut request: HttpRequ
     service.sync_as(&caller, |state| state.is_allowed(&caller.subject, &urn, VerbSet::PUT)).await?;
     let (head, body) = request.into_parts();
     let bucket: CreateBucket = read_json(&head.headers, body).await?;
-    service.create_bucket(&caller, &urn, &bucket).await?;
-    let subject = caller.subject;
-    tracing::info!(target: "audit", request_id = %context.id, account = %urn, bucket = bucket.name, subject, "bucket created");
+    service.create_bucket(context.id, &caller, &urn, &bucket).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 pub(super) async fn delete_bucket(context: RequestContext, mut request: HttpRequest) -> HttpResult {
     let (caller, urn, bucket) = target(&context, &mut request).await?;
-    context.settings.service.delete_bucket(&caller, &urn, &bucket).await?;
-    let subject = caller.subject;
-    tracing::info!(target: "audit", request_id = %context.id, account = %urn, bucket, subject, "bucket deleted");
+    context.settings.service.delete_bucket(context.id, &caller, &urn, &bucket).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -125,7 +125,7 @@ pub(super) fn audit_rows(
     actions.into_iter().zip(0..).map(row).collect()
 }
 
-/// Returns the rows of refused requests, or the row of a checkpoint.
+/// Returns the rows that a controller has asked for.
 fn rows_about_the_trail(
     log_index: i64,
     envelope: &Envelope,
@@ -161,6 +161,16 @@ fn rows_about_the_trail(
             action: AuditRow::CHECKPOINT.to_owned(),
             subject: format!("{} entries", tree.size),
             outcome: format!(r#"{{"accepted":true,"checkpoint":{}}}"#, to_text(checkpoint)),
+        }],
+        AuditCommand::Bucket(call) => vec![AuditRow {
+            log_index,
+            ordinal: 0,
+            at_ms,
+            request_id: call.request_id,
+            actor: call.actor.clone(),
+            action: call.action.clone(),
+            subject: format!("bucket {}: {}", call.bucket, call.account),
+            outcome: r#"{"accepted":true}"#.to_owned(),
         }],
         AuditCommand::Stream(_) => Vec::new(),
     }

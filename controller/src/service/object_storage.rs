@@ -8,8 +8,12 @@ use std::time::Duration;
 use rempart_api::object_storage::{BucketList, ClientSettings, CreateBucket, is_bucket_name};
 use rempart_api::workflow::Workflow;
 use rempart_api::{Kind, Urn};
-use rempart_model::{FieldError, Object, Refusal, RefusalClass, State, VerbSet, message};
+use rempart_model::{
+    AuditCommand, BucketCall, ClusterVersion, FieldError, Object, Refusal, RefusalClass, State, VerbSet,
+    message,
+};
 use tokio::time::timeout;
+use uuid::Uuid;
 
 use super::authorise::check_not_suspended;
 use super::{Call, Caller, Fault, Request, Service, ServiceError};
@@ -107,6 +111,30 @@ impl Service {
         Ok((account, gateway, buckets))
     }
 
+    /// Records a change of a bucket before it is made, so that no failure can keep it out of the audit trail.
+    async fn audit_bucket(
+        &self,
+        request_id: Uuid,
+        caller: &Caller,
+        action: &str,
+        account: &Urn,
+        bucket: &str,
+    ) -> Result<(), ServiceError> {
+        tracing::info!(target: "audit", %request_id, %account, bucket, subject = caller.subject, action);
+        if self.inner.replica.state().core().version < ClusterVersion::WITH_AUDITED_BUCKETS {
+            return Ok(());
+        }
+        let (actor, action, bucket) = (caller.subject.clone(), action.to_owned(), bucket.to_owned());
+        self.record_audit(AuditCommand::Bucket(BucketCall {
+            request_id,
+            actor,
+            action,
+            account: account.clone(),
+            bucket,
+        }))
+        .await
+    }
+
     pub(crate) async fn list_buckets(&self, caller: &Caller, urn: &Urn) -> Result<BucketList, ServiceError> {
         let (_, _, buckets) = self.account_buckets(caller, urn, VerbSet::GET).await?;
         let list = BucketList { items: buckets.iter().map(GatewayBucket::summary).collect() };
@@ -115,6 +143,7 @@ impl Service {
 
     pub(crate) async fn create_bucket(
         &self,
+        request_id: Uuid,
         caller: &Caller,
         urn: &Urn,
         bucket: &CreateBucket,
@@ -140,6 +169,7 @@ impl Service {
         }
         let key =
             account.account_detail().and_then(|detail| detail.current_key()).ok_or_else(|| no_key(urn))?;
+        self.audit_bucket(request_id, caller, "create-bucket", urn, name).await?;
         Box::pin(gateway.create_bucket(account.uid, key, bucket)).await.map_err(|error| match error.code() {
             "InvalidBucketName" | "MethodNotAllowed" => invalid().into(),
             "TooManyBuckets" => Refusal::conflict(message!(
@@ -154,6 +184,7 @@ impl Service {
     /// Deletes an empty bucket. That needs no permission to delete resources, because the caller could also use the account's key.
     pub(crate) async fn delete_bucket(
         &self,
+        request_id: Uuid,
         caller: &Caller,
         urn: &Urn,
         name: &str,
@@ -164,8 +195,11 @@ impl Service {
             return Err(Refusal::new(RefusalClass::NotFound, why).into());
         };
         // The gateway would also delete a bucket that has only the parts of unfinished uploads.
-        if bucket.summary().objects == 0 && Box::pin(gateway.delete_if_empty(bucket)).await? {
-            return Ok(());
+        if bucket.summary().objects == 0 {
+            self.audit_bucket(request_id, caller, "delete-bucket", urn, name).await?;
+            if Box::pin(gateway.delete_if_empty(bucket)).await? {
+                return Ok(());
+            }
         }
         let why = message!(
             "s3.bucket-not-empty",

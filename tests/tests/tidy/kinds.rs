@@ -25,7 +25,7 @@ const FOREIGN_KINDS: Exceptions = &[
     ),
     (
         "core",
-        "NatGateway ObjectGateway ObjectStorageAccount ProviderNetwork Subnet TokenRevocation User WorkspaceQuota",
+        "NatGateway NotificationChannel ObjectGateway ObjectStorageAccount ProviderNetwork Subnet TokenRevocation User WorkspaceQuota",
     ),
     // SKUs can have a price, the variants of some items can be checked, and budgets exempt exports and the replacements of lost instances.
     ("billing", "Backup BackupTarget InstanceSku Nic PublicIp Snapshot StorageSku"),
@@ -51,7 +51,7 @@ const FOREIGN_KINDS: Exceptions = &[
     // Accounts that wait for a lost gateway end with it.
     ("apply", "ObjectGateway"),
     // These combine the features.
-    ("alerts", "BackupSchedule Budget Certificate NotificationChannel"),
+    ("alerts", "BackupSchedule Budget Certificate NotificationChannel ObjectStorageAccount"),
     ("audit", "Nic PublicIp SecurityGroup"),
     ("composite", "ModelEndpoint"),
     ("invariants", "AddressPool Model Network Nic PublicIp Subnet"),
@@ -94,7 +94,7 @@ pub(crate) fn rule(tree: &SourceTree) -> Vec<Finding> {
 fn check(tree: &SourceTree, exceptions: Exceptions) -> Vec<Finding> {
     let sources =
         tree.below(MODEL).filter(|file| file.is_rust() && !file.is_test() && !file.path.contains("/fixture"));
-    let files: Vec<_> = sources.map(|file| (file, rust::without_tests(&file.code))).collect();
+    let files: Vec<_> = sources.map(|file| (file, rust::without_tests(file.code()))).collect();
     let (kinds, mut allowed, mut named) = (kinds_by_spec(tree), BTreeSet::new(), BTreeMap::new());
     for (file, code) in &files {
         let module = file.path[MODEL.len()..].split(['/', '.']).next().unwrap_or_default();

@@ -23,11 +23,15 @@ const ENTRIES: { [K in Kind]: KindEntry<K> } = {
       en: {
         "rotate-access-key": ["rotated the key of", "rotate the key of"],
         "revoke-access-key": ["revoked an access key of", "revoke an access key of"],
+        "create-bucket": ["created a bucket in", "create a bucket in"],
+        "delete-bucket": ["deleted a bucket of", "delete a bucket of"],
         purge: ["purged", "purge"],
       },
       fr: {
         "rotate-access-key": ["renouvelé la clé de", "renouveler la clé de"],
         "revoke-access-key": ["révoqué une clé d’accès de", "révoquer une clé d’accès de"],
+        "create-bucket": ["créé un bucket dans", "créer un bucket dans"],
+        "delete-bucket": ["supprimé un bucket de", "supprimer un bucket de"],
         purge: ["purgé", "purger"],
       },
     },

@@ -34,7 +34,7 @@ use super::spec::Spec;
 use super::transition::Step;
 use super::version::ClusterVersion;
 pub use addresses::HostAddressesCommand;
-pub use audit::{AuditCommand, AuditState, RefusedCall};
+pub use audit::{AuditCommand, AuditState, BucketCall, RefusedCall};
 pub use backups::ScheduleCommand;
 pub use batch::{BatchCommand, BatchOrigin, BatchStep, ExpectedVersion};
 pub use billing::BillingCommand;

@@ -267,6 +267,8 @@ impl ClusterVersion {
     pub(crate) const WITH_FINAL_REVOCATIONS: ClusterVersion = ClusterVersion(7);
     /// The first version that the founding of a cluster can name.
     pub const WITH_VERSIONED_FOUNDING: ClusterVersion = ClusterVersion(7);
+    /// The first version whose audit trail has the creation and deletion of S3 buckets.
+    pub const WITH_AUDITED_BUCKETS: ClusterVersion = ClusterVersion(7);
     /// The first version that notifies tenants of S3 accounts that are nearly full.
     pub(crate) const WITH_QUOTA_WARNINGS: ClusterVersion = ClusterVersion(7);
 

@@ -44,3 +44,19 @@ pub(crate) fn core() -> CoreState {
     let audit = AuditState { checkpoint: Some(checkpoint()), tree: tree(), first_index: 1, stream: stream() };
     CoreState { audit: Arc::new(audit), ..CoreState::default() }
 }
+
+pub(crate) fn bucket() -> Command {
+    let call = rempart_model::BucketCall {
+        request_id: uuid(5),
+        actor: "bob".into(),
+        action: "create-bucket".into(),
+        account: rempart_api::Urn::in_workspace(
+            rempart_api::Kind::ObjectStorageAccount,
+            "t1",
+            "w1",
+            "assets",
+        ),
+        bucket: "photos".into(),
+    };
+    Command::Audit(Box::new(AuditCommand::Bucket(call)))
+}

@@ -447,6 +447,7 @@ fn samples() -> Vec<Envelope> {
             catalogue: Vec::new(),
             version: Some(ClusterVersion(7)),
         })])
+        .chain([crate::audit::bucket()])
         .map(envelope)
         .collect()
 }

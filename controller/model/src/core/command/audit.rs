@@ -1,5 +1,6 @@
 //! The commands for the audit trail. Its rows are outside the state, which holds only the progress of signing and streaming them.
 
+use rempart_api::Urn;
 use rempart_api::audit::tree::{AuditCheckpoint, AuditStream, CompactTree};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -14,6 +15,8 @@ pub enum AuditCommand {
     Checkpoint(AuditCheckpoint, CompactTree),
     /// Records the progress of the stream to a log server.
     Stream(AuditStream),
+    /// Adds a row for a change that a controller is about to make at the object gateway.
+    Bucket(BucketCall),
 }
 
 /// A refused request of an authenticated caller.
@@ -32,6 +35,22 @@ pub struct RefusedCall {
     pub status: u16,
     /// The message of the response.
     pub reason: String,
+}
+
+/// An accepted request to create or delete an S3 bucket.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct BucketCall {
+    /// The id of the request.
+    pub request_id: Uuid,
+    /// The caller.
+    pub actor: String,
+    /// `create-bucket` or `delete-bucket`.
+    pub action: String,
+    /// The bucket's account.
+    pub account: Urn,
+    /// The bucket's name.
+    pub bucket: String,
 }
 
 /// The progress of signing and streaming the audit trail.

@@ -6,7 +6,9 @@ use rempart_api::notification::Topic;
 use rempart_api::tenancy::Quota;
 
 use super::ClusterVersion;
-use crate::core::command::{BatchStep, Command, FailoverStep, HostAction, HostCommand, ObjectReport};
+use crate::core::command::{
+    AuditCommand, BatchStep, Command, FailoverStep, HostAction, HostCommand, ObjectReport,
+};
 use crate::core::spec::Spec;
 
 impl Command {
@@ -48,6 +50,9 @@ impl Command {
             Self::Billing(_) => ClusterVersion::WITH_METERING,
             Self::Notification(_) => ClusterVersion::WITH_NOTIFICATIONS,
             Self::ObjectStorage(_) => ClusterVersion::WITH_OBJECT_STORAGE,
+            Self::Audit(command) if matches!(**command, AuditCommand::Bucket(_)) => {
+                ClusterVersion::WITH_AUDITED_BUCKETS
+            }
             Self::Audit(_) => ClusterVersion::WITH_AUDIT_TREE,
             Self::Recovery(_) => ClusterVersion::WITH_RECOVERY,
             Self::Schedule(_) => ClusterVersion::WITH_WORKSPACE_SCHEDULES,
