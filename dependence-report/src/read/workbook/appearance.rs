@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use super::archive::{member, tags};
+use super::archive::{Tag, member, tags};
 use crate::read::suppliers;
 
 /// The appearance of one sheet. Rows are numbered from 1, columns from 0.
@@ -26,12 +26,17 @@ impl Appearance {
 }
 
 fn of_xlsx(file: &[u8], position: usize) -> Option<Appearance> {
-    let (workbook, links) = (member(file, "xl/workbook.xml")?, member(file, "xl/_rels/workbook.xml.rels")?);
+    let package = member(file, "_rels/.rels")?;
+    let is_workbook = |tag: &Tag<'_>| tag.get("Type").is_some_and(|kind| kind.ends_with("/officeDocument"));
+    let path = tags(&package).find(is_workbook)?.get("Target")?.trim_start_matches('/');
+    // Most programs write `xl/workbook.xml`.
+    let (folder, name) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
+    let (workbook, links) = (member(file, path)?, member(file, &format!("{folder}_rels/{name}.rels"))?);
     let id = tags(&workbook).filter(|tag| tag.name == "sheet").nth(position)?.get("id")?;
     let target = tags(&links).find(|tag| tag.get("Id") == Some(id))?.get("Target")?;
     let sheet =
-        member(file, &target.strip_prefix('/').map_or_else(|| format!("xl/{target}"), str::to_owned))?;
-    let styles = member(file, "xl/styles.xml").unwrap_or_default();
+        member(file, &target.strip_prefix('/').map_or_else(|| format!("{folder}{target}"), str::to_owned))?;
+    let styles = member(file, &format!("{folder}styles.xml")).unwrap_or_default();
     let mut formats = HashMap::new();
     for tag in tags(&styles).take_while(|tag| tag.name != "cellXfs").filter(|tag| tag.name == "numFmt") {
         formats.insert(tag.get("numFmtId"), tag.get("formatCode").and_then(currency));
@@ -108,4 +113,26 @@ fn address(reference: &str) -> Option<(u64, usize)> {
     let column =
         letters.bytes().take(3).fold(0, |column, letter| column * 26 + usize::from(letter - b'A') + 1);
     Some((row.parse().ok()?, column.checked_sub(1)?))
+}
+
+#[test]
+fn hidden_rows_are_found_wherever_the_package_keeps_its_workbook() {
+    use std::io::{Cursor, Write as _};
+
+    for folder in ["xl/", "book/", ""] {
+        let mut zip = zip::ZipWriter::new(Cursor::new(Vec::new()));
+        for (name, content) in [
+            (
+                "_rels/.rels".to_owned(),
+                &*format!(r#"<Relationship Type="a/officeDocument" Target="/{folder}main.xml"/>"#),
+            ),
+            (format!("{folder}main.xml"), r#"<sheet r:id="a"/>"#),
+            (format!("{folder}_rels/main.xml.rels"), r#"<Relationship Id="a" Target="a.xml"/>"#),
+            (format!("{folder}a.xml"), r#"<row r="2" hidden="1"/>"#),
+        ] {
+            zip.start_file(name, zip::write::SimpleFileOptions::default()).unwrap();
+            zip.write_all(content.as_bytes()).unwrap();
+        }
+        assert_eq!(Appearance::read(&zip.finish().unwrap().into_inner(), 0).hidden, [2].into(), "{folder}");
+    }
 }
