@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use crate::error::refuse;
+use crate::tool::ToolCall;
 use crate::{CephError, files};
 
 /// A cephx entity with its secret. It has no `Debug`, so that the secret cannot be logged.
@@ -14,6 +15,11 @@ pub(crate) struct CephxKey {
 }
 
 impl CephxKey {
+    pub(crate) fn generate(entity: String) -> Result<Self, CephError> {
+        let secret = ToolCall::new("ceph-authtool", &["--gen-print-key"]).run()?;
+        Ok(Self { entity, secret: secret.trim().to_owned() })
+    }
+
     /// Reads a keyring that holds exactly one key.
     pub(crate) fn read(path: &Path) -> Result<Self, CephError> {
         match <[Self; 1]>::try_from(parse(&files::read(path)?)) {

@@ -7,6 +7,7 @@
 //! monitor servers keep the administrator's key, because their database holds all keys anyway.
 
 mod disk;
+mod encryption;
 pub(crate) mod gateway;
 mod monitor;
 mod osd;
@@ -48,6 +49,9 @@ pub struct SetupArguments {
     /// Empty disk to use for Ceph; repeat the flag for several disks.
     #[arg(long, value_name = "DEVICE")]
     pub disk: Vec<PathBuf>,
+    /// Do not encrypt these disks; whoever gets one can then read tenants' volumes and objects.
+    #[arg(long)]
+    pub no_encryption: bool,
     /// This server's address for Ceph's traffic; required the first time, and permanent.
     #[arg(long, value_name = "IP")]
     pub address: Option<IpAddr>,
@@ -78,6 +82,10 @@ pub(crate) fn run(arguments: &SetupArguments, data_dir: &Path, host: &str) -> Re
     let existing = ServerConfig::load(host)?;
     let address = server::choose_address(arguments.address, existing.as_ref())?;
     let disks = disk::inspect_all(&arguments.disk)?;
+    let encrypts = !arguments.no_encryption;
+    if encrypts && disks.iter().any(disk::Disk::is_new) {
+        encryption::check_prerequisites()?;
+    }
     let token = arguments.join.as_deref().map(JoinToken::read).transpose()?;
     if let (Some(config), Some(token)) = (&existing, &token)
         && config.fsid != token.fsid
@@ -120,7 +128,8 @@ pub(crate) fn run(arguments: &SetupArguments, data_dir: &Path, host: &str) -> Re
         config.monitors = map.addresses();
         config.save()?;
     }
-    osd::add_all(&admin, &disks)?;
+    osd::add_all(&admin, &disks, encrypts)?;
+    warn_of_unencrypted_disks(&admin)?;
 
     report("Connecting the storage pool");
     create_pool(&admin)?;
@@ -145,6 +154,20 @@ fn local_admin() -> ClusterAccess {
 fn create_pool(admin: &ClusterAccess) -> Result<(), CephError> {
     admin.ceph(&["osd", "pool", "create", CEPH_POOL, PLACEMENT_GROUPS, "--pg-num-min", PLACEMENT_GROUPS])?;
     admin.ceph(&["osd", "pool", "application", "enable", CEPH_POOL, "rbd"]).map(drop)
+}
+
+/// Names the disks on which volumes and objects are in clear text, if there are any.
+fn warn_of_unencrypted_disks(admin: &ClusterAccess) -> Result<(), CephError> {
+    let osds = osd::list_unencrypted(admin)?;
+    if !osds.is_empty() {
+        let _ = writeln!(
+            std::io::stderr(),
+            "Warning: these OSDs store tenants' data in clear text: {}. To encrypt them, see \
+             docs/operating/ceph.md#encrypt-an-existing-disk",
+            osds.join(", ")
+        );
+    }
+    Ok(())
 }
 
 /// Returns the number of servers with a running OSD.

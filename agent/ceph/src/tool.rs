@@ -212,6 +212,7 @@ fn package_of(program: &str) -> &'static str {
         "ceph-mon" => "ceph-mon",
         "monmaptool" => "ceph-base",
         "ceph-osd" => "ceph-osd",
+        "cryptsetup" => "cryptsetup-bin",
         "wipefs" => "util-linux",
         "systemctl" => "systemd",
         "chown" => "coreutils",

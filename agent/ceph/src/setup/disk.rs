@@ -1,6 +1,6 @@
 //! Decides whether a disk may be given to Ceph. Nothing here writes to it.
 //!
-//! Invariant: a disk is accepted only if it is empty and unused, or if its BlueStore label names an OSD of this server. Data
+//! Invariant: a disk is accepted only if it is empty and unused, or if its BlueStore label or LUKS header names an OSD of this server. Data
 //! without any signature, such as plain dm-crypt, cannot be recognised.
 
 use std::fs::{self, File};
@@ -19,14 +19,21 @@ use crate::{CephError, files};
 
 /// The smallest disk that Ceph's own deployment tools accept.
 const MIN_GIB: u64 = 5;
-/// The start of a BlueStore device; the OSD's UUID follows as text.
-const LABEL_PREFIX: &[u8] = b"bluestore block device\n";
+/// The starts of a BlueStore device and of a LUKS device, each with the offset of the OSD's UUID, which is text.
+const LABELS: [(&[u8], usize); 2] = [(b"bluestore block device\n", 23), (b"LUKS\xba\xbe", 168)];
 
 /// A disk that may be used.
 pub(super) struct Disk {
     pub(super) path: PathBuf,
     /// The OSD of this server that the disk's label names; `None` if the disk is empty.
     pub(super) osd: Option<LocalOsd>,
+}
+
+impl Disk {
+    /// Returns whether the disk still has to be formatted.
+    pub(super) fn is_new(&self) -> bool {
+        !self.osd.as_ref().is_some_and(|osd| osd.is_complete)
+    }
 }
 
 /// Checks all disks, so that a refusal precedes any change.
@@ -60,11 +67,12 @@ pub(super) fn inspect(path: &Path) -> Result<Disk, CephError> {
 /// Returns the UUID of the OSD that the disk belongs to, if any.
 fn read_label(path: &Path) -> Result<Option<Uuid>, CephError> {
     let mut start = Vec::new();
-    let length = (LABEL_PREFIX.len() + uuid::fmt::Hyphenated::LENGTH) as u64;
-    File::open(path)
-        .and_then(|disk| disk.take(length).read_to_end(&mut start))
-        .map_err(CephError::at(path))?;
-    Ok(start.strip_prefix(LABEL_PREFIX).and_then(|uuid| Uuid::try_parse_ascii(uuid).ok()))
+    File::open(path).and_then(|disk| disk.take(512).read_to_end(&mut start)).map_err(CephError::at(path))?;
+    let Some((_, offset)) = LABELS.into_iter().find(|(magic, _)| start.starts_with(magic)) else {
+        return Ok(None);
+    };
+    let text = start.get(offset..offset + uuid::fmt::Hyphenated::LENGTH);
+    Ok(text.and_then(|text| Uuid::try_parse_ascii(text).ok()))
 }
 
 fn check_unused(path: &Path) -> Result<(), CephError> {

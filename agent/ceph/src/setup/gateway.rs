@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use self::certificates::{Identity, OwnCertificate};
 use self::daemon::Daemon;
 use super::server::{self, ADMIN_KEYRING, ServerConfig};
-use super::{MIN_REPLICAS, count_storage_servers, local_admin, report};
+use super::{MIN_REPLICAS, count_storage_servers, local_admin, report, warn_of_unencrypted_disks};
 use crate::error::refuse;
 use crate::tool::ClusterAccess;
 use crate::{CephError, files};
@@ -142,6 +142,7 @@ pub(crate) fn run(arguments: &GatewayArguments, host: &str) -> Result<String, Ce
     s3.start(&admin, &record.authority)?;
     guard::start(&record, &s3, guard_key)?;
     admin_api.start(&admin, &record.authority)?;
+    warn_of_unencrypted_disks(&admin)?;
 
     if let (Some(own), Some(domain)) = (&record.own_certificate, record.domain())
         && own.identity.check(&format!("bucket.{domain}")).is_err()

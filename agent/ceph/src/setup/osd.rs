@@ -1,18 +1,21 @@
-//! Creates one BlueStore OSD per disk, on the whole device and without LVM.
+//! Creates one BlueStore OSD per disk, on the whole device and without LVM. The disk is [encrypted](encryption) by default.
 //!
 //! An OSD is prepared in `/var/lib/ceph/osd/new-UUID`, and renamed to `ceph-ID` before its first start. An OSD that still has
-//! the first name has therefore never held data, and a repeated run may format its disk again.
+//! the first name has therefore never held data, and a repeated run discards it.
 //!
 //! `ceph-volume` is not used: it passes keys as arguments, and in raw mode it installs nothing that restarts an OSD at boot.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::Deserialize;
+use serde_json::json;
 use uuid::Uuid;
 
 use super::disk::{self, Disk};
+use super::encryption::{self, DiskKeys};
 use super::server::{CONFIG, OSDS_DIR, give_to_ceph};
 use super::{await_daemon, report, systemd};
 use crate::error::refuse;
@@ -22,13 +25,14 @@ use crate::{CephError, files};
 
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(600);
 const FIND_DISK: &str = "/etc/ceph/find-osd-disk";
+const UNLOCK_DISK: &str = "/etc/ceph/encrypted-osd-disk";
 const DROP_IN_DIR: &str = "/etc/systemd/system/ceph-osd@.service.d";
 
 /// An OSD's directory on this server.
 pub(super) struct LocalOsd {
     pub(super) uuid: Uuid,
     directory: PathBuf,
-    is_complete: bool,
+    pub(super) is_complete: bool,
 }
 
 /// The output of `ceph osd dump`.
@@ -54,59 +58,62 @@ pub(super) fn list_local() -> Result<Vec<LocalOsd>, CephError> {
     Ok(files::list(Path::new(OSDS_DIR))?.into_iter().filter_map(describe).collect())
 }
 
+fn find(admin: &ClusterAccess, uuid: Uuid) -> Result<Option<OsdState>, CephError> {
+    let OsdMap { osds } = admin.query(&["osd", "dump"])?;
+    Ok(osds.into_iter().find(|osd| osd.uuid == uuid))
+}
+
+/// Returns the names of the cluster's OSDs whose disks are not encrypted.
+pub(super) fn list_unencrypted(admin: &ClusterAccess) -> Result<Vec<String>, CephError> {
+    let OsdMap { osds } = admin.query(&["osd", "dump"])?;
+    let entries: Vec<String> = admin.query(&["config-key", "ls"])?;
+    let unencrypted = osds.iter().filter(|osd| !encryption::is_encrypted(osd.uuid, &entries));
+    Ok(unencrypted.map(|osd| format!("osd.{}", osd.osd)).collect())
+}
+
 /// Ensures that each disk has a running OSD.
-pub(super) fn add_all(admin: &ClusterAccess, disks: &[Disk]) -> Result<(), CephError> {
-    install_disk_finder()?;
+pub(super) fn add_all(admin: &ClusterAccess, disks: &[Disk], encrypts: bool) -> Result<(), CephError> {
+    install_disk_scripts()?;
     for disk in disks {
         // Check again: minutes may have passed since the first inspection.
         let disk = disk::inspect(&disk.path)?;
         let uuid = match &disk.osd {
             Some(osd) if osd.is_complete => osd.uuid,
-            _ => create(admin, disk)?,
+            _ => create(admin, disk, encrypts)?,
         };
-        let find = || {
-            admin.query(&["osd", "dump"]).map(|OsdMap { osds }| osds.into_iter().find(|osd| osd.uuid == uuid))
-        };
-        let Some(OsdState { osd: id, .. }) = find()? else {
+        let Some(OsdState { osd: id, .. }) = find(admin, uuid)? else {
             refuse!("OSD {uuid} was removed from the cluster; to reuse its disk, erase it with wipefs --all");
         };
         let unit = systemd::enable("osd", &id.to_string())?;
-        await_daemon(&unit, || Ok(find()?.is_some_and(|osd| osd.up == 1)))?;
+        await_daemon(&unit, || Ok(find(admin, uuid)?.is_some_and(|osd| osd.up == 1)))?;
     }
     Ok(())
 }
 
-/// Registers an OSD and formats its disk, or resumes an interrupted attempt. Returns the OSD's UUID.
-fn create(admin: &ClusterAccess, disk: Disk) -> Result<Uuid, CephError> {
+/// Registers an OSD and formats its disk. Returns the OSD's UUID.
+fn create(admin: &ClusterAccess, disk: Disk, encrypts: bool) -> Result<Uuid, CephError> {
     report(&format!("Adding disk {}", disk.path.display()));
-    if disk.osd.is_some() {
-        ToolCall::new("wipefs", &["--all", "--"]).argument(&disk.path).run()?;
-    }
-    let links_to_disk =
-        |osd: &LocalOsd| fs::read_link(osd.directory.join("block")).is_ok_and(|target| target == disk.path);
-    let interrupted = list_local()?.into_iter().find(|osd| !osd.is_complete && links_to_disk(osd));
-    let uuid = disk.osd.or(interrupted).map_or_else(Uuid::new_v4, |osd| osd.uuid);
+    discard_interrupted(admin, &disk)?;
+    let uuid = Uuid::new_v4();
     let staging = Path::new(OSDS_DIR).join(format!("new-{uuid}"));
-    let secret = prepare_staging(&staging, &disk.path)?;
+    files::create_directory(&staging, 0o700)?;
+    // Until the disk has a label, this link tells a repeated run which OSD it was meant for.
+    let link = staging.join("block");
+    symlink(&disk.path, &link).map_err(CephError::at(&link))?;
 
-    // Registering the same UUID and key again returns the same id.
-    let registered = admin
-        .call("ceph", &["osd", "new", &uuid.to_string(), "-i", "-"])
-        .input(serde_json::json!({ "cephx_secret": secret }).to_string())
-        .run()?;
-    let id: u32 = registered.trim().parse().map_err(|error: std::num::ParseIntError| {
-        CephError::Unreadable { command: "ceph osd new".to_owned(), cause: error.to_string() }
-    })?;
-    files::replace(
-        &staging.join("keyring"),
-        &CephxKey { entity: format!("osd.{id}"), secret }.to_keyring(),
-        0o600,
-    )?;
+    let disk_keys = encrypts.then(|| DiskKeys::generate(uuid)).transpose()?;
+    let id = register(admin, uuid, disk_keys.as_ref(), &staging)?;
+    if let Some(keys) = disk_keys {
+        let unlocked = keys.format(&disk.path, &staging)?;
+        fs::remove_file(&link).and_then(|()| symlink(unlocked, &link)).map_err(CephError::at(&link))?;
+    }
     ToolCall::new("ceph-osd", &["--mkfs", "--id", &id.to_string(), "--osd-uuid", &uuid.to_string()])
         .arguments(&["--conf", CONFIG, "--no-mon-config", "--log-to-file=false"])
         .path_option("--osd-data", &staging)
         .timeout(FORMAT_TIMEOUT)
         .run()?;
+    // The first start then proves that the monitors have the key, before the disk holds any data.
+    encryption::lock(uuid)?;
     give_to_ceph(&staging)?;
 
     // Ceph reuses the ids of purged OSDs only, so an existing directory belongs to one of those.
@@ -116,26 +123,63 @@ fn create(admin: &ClusterAccess, disk: Disk) -> Result<Uuid, CephError> {
     Ok(uuid)
 }
 
-/// Leaves only the keyring and the link to the disk in `staging`, and returns the OSD's key.
-fn prepare_staging(staging: &Path, disk: &Path) -> Result<String, CephError> {
-    let (keyring, link) = (staging.join("keyring"), staging.join("block"));
-    files::create_directory(staging, 0o700)?;
-    for leftover in files::list(staging)?.iter().filter(|path| **path != keyring) {
-        fs::remove_file(leftover).map_err(CephError::at(leftover))?;
+/// Removes what an interrupted run has left of an OSD on this disk.
+fn discard_interrupted(admin: &ClusterAccess, disk: &Disk) -> Result<(), CephError> {
+    for osd in list_local()?.into_iter().filter(|osd| !osd.is_complete) {
+        let has_label = disk.osd.as_ref().is_some_and(|labelled| labelled.uuid == osd.uuid);
+        if !has_label && !fs::read_link(osd.directory.join("block")).is_ok_and(|target| target == disk.path) {
+            continue;
+        }
+        // This refuses an OSD that has ever started.
+        if let Some(OsdState { osd: id, .. }) = find(admin, osd.uuid)? {
+            admin.ceph(&["osd", "purge-new", &id.to_string(), "--yes-i-really-mean-it"])?;
+        }
+        encryption::lock(osd.uuid)?;
+        if has_label {
+            ToolCall::new("wipefs", &["--all", "--"]).argument(&disk.path).run()?;
+        }
+        files::remove_directory(&osd.directory)?;
     }
-    std::os::unix::fs::symlink(disk, &link).map_err(CephError::at(&link))?;
-    if !keyring.exists() {
-        let secret = ToolCall::new("ceph-authtool", &["--gen-print-key"]).run()?.trim().to_owned();
-        files::replace(&keyring, &CephxKey { entity: "osd.new".to_owned(), secret }.to_keyring(), 0o600)?;
-    }
-    Ok(CephxKey::read(&keyring)?.secret)
+    Ok(())
 }
 
-/// Makes Debian's unit find an OSD's disk before each start. The next `systemctl enable` reloads the unit.
-fn install_disk_finder() -> Result<(), CephError> {
+/// Gives the monitors the keys of a new OSD, writes its keyring to `directory`, and returns its id.
+fn register(
+    admin: &ClusterAccess,
+    uuid: Uuid,
+    disk_keys: Option<&DiskKeys>,
+    directory: &Path,
+) -> Result<u32, CephError> {
+    let mut key = CephxKey::generate(String::new())?;
+    let mut secrets = json!({ "cephx_secret": key.secret });
+    if let Some(keys) = disk_keys {
+        secrets["cephx_lockbox_secret"] = json!(keys.lockbox.secret);
+        secrets["dmcrypt_key"] = json!(keys.passphrase);
+    }
+    let registered =
+        admin.call("ceph", &["osd", "new", &uuid.to_string(), "-i", "-"]).input(secrets.to_string()).run()?;
+    let id: u32 = registered.trim().parse().map_err(|error: std::num::ParseIntError| {
+        CephError::Unreadable { command: "ceph osd new".to_owned(), cause: error.to_string() }
+    })?;
+    key.entity = format!("osd.{id}");
+    files::replace(&directory.join("keyring"), &key.to_keyring(), 0o600)?;
+    Ok(id)
+}
+
+/// Makes Debian's unit unlock and find an OSD's disk before each start. The next `systemctl enable` reloads the unit.
+fn install_disk_scripts() -> Result<(), CephError> {
     files::replace(Path::new(FIND_DISK), include_str!("find-osd-disk"), 0o755)?;
+    files::replace(Path::new(UNLOCK_DISK), include_str!("encrypted-osd-disk"), 0o755)?;
     files::create_directory(Path::new(DROP_IN_DIR), 0o755)?;
-    let drop_in =
-        format!("# Written by rempart-agent ceph setup.\n[Service]\nExecStartPre=+{FIND_DISK} %i\n");
+    let drop_in = format!(
+        "# Written by rempart-agent ceph setup.
+[Service]
+ExecStartPre=+{UNLOCK_DISK} open %i
+ExecStartPre=+{FIND_DISK} %i
+ExecStopPost=+{UNLOCK_DISK} close %i
+# Longer than the scripts wait for the disk and for the monitors.
+TimeoutStartSec=170
+"
+    );
     files::replace(&Path::new(DROP_IN_DIR).join("rempart.conf"), &drop_in, 0o644)
 }

@@ -8,7 +8,9 @@ mod servers;
 use servers::{Rack, Server};
 
 const PAGE: &str = include_str!("../../../../docs/operating/ceph.md");
-const SETUP: &str = "rempart-agent ceph setup";
+/// Containers have no device mapper. `make soak PART=stock-s3` tests encrypted disks.
+const SETUP: &str = "rempart-agent ceph setup --no-encryption";
+const DOCUMENTED_SETUP: &str = "rempart-agent ceph setup";
 /// `rbd` with the connection that the set-up made.
 const RBD: &str = "rbd -c /var/lib/rempart/agent/pools/ceph/ceph.conf --id rempart-$(hostname)";
 
@@ -25,7 +27,7 @@ fn documented(heading: &str) -> Vec<(usize, &'static str)> {
 fn follow(heading: &str, servers: &[Server]) {
     let mut token = String::new();
     for (index, command) in documented(heading) {
-        let output = servers[index].run_with(command, &token);
+        let output = servers[index].run_with(&command.replace(DOCUMENTED_SETUP, SETUP), &token);
         if command.ends_with("ceph token") {
             token = output;
         }
@@ -60,7 +62,10 @@ fn await_redundancy(server: &Server, osds: usize) {
 #[test]
 fn manual_has_the_sections_that_are_tested() {
     for heading in ["Set up a cluster", "Add disks", "Replace a disk", "Replace a server"] {
-        assert!(documented(heading).iter().any(|(_, command)| command.starts_with(SETUP)), "{heading}");
+        assert!(
+            documented(heading).iter().any(|(_, command)| command.starts_with(DOCUMENTED_SETUP)),
+            "{heading}"
+        );
     }
 }
 
@@ -83,7 +88,8 @@ fn cluster_keeps_its_data_while_disks_and_servers_are_replaced() {
     let assert_intact = |server: &Server| {
         assert_eq!(server.run(&format!("{RBD} export --no-progress data - | sha256sum")), checksum);
     };
-    servers[0].run(&format!("{SETUP} --disk /dev/sdb --address 192.0.2.1"));
+    let repeated = servers[0].run(&format!("{DOCUMENTED_SETUP} --disk /dev/sdb --address 192.0.2.1 2>&1"));
+    assert!(repeated.contains("clear text: osd.0, osd.1, osd.2."), "{repeated}");
 
     // The disk has another name after the reboot.
     servers[0].run("ceph osd set-group noout server-3");
@@ -108,6 +114,10 @@ fn cluster_keeps_its_data_while_disks_and_servers_are_replaced() {
     let join = format!("{SETUP} --disk /dev/sdb --address 192.0.2.1 --join -");
     assert_refused(&servers[0], &join, &token, "ceph mon remove server-1");
     follow("Replace a server", &servers);
+    await_redundancy(&servers[0], 3);
+
+    servers[2].show_disk(&disks[2], "/dev/sdb");
+    follow("Encrypt an existing disk", &servers);
     await_redundancy(&servers[0], 3);
 
     rack.plug_disk(&servers[0], "/dev/sdc");
@@ -149,6 +159,7 @@ fn unsuitable_disks_and_addresses_are_refused(server: &Server) {
     assert_refused(server, &format!("{setup} --disk /etc/hostname"), "", "not a block device");
     assert_refused(server, &setup.replace(".2.1", ".2.2"), "", "not an address of this server");
     assert_refused(server, &format!("{setup} --join -"), "rempart-ceph-1.e30", "the token is incomplete");
+    assert_refused(server, &setup.replace(SETUP, DOCUMENTED_SETUP), "", "no device mapper");
     server.run("[ ! -e /etc/ceph/ceph.conf ]");
 }
 
