@@ -18,8 +18,10 @@ pub const BUCKET: &str = "/providers/rempart.objectstorage/v1/tenants/{tenant}/w
 /// Path of an account's [`ClientSettings`].
 pub const CLIENT_SETTINGS: &str = "/providers/rempart.objectstorage/v1/tenants/{tenant}/workspaces/{workspace}/accounts/{account}/client-settings";
 
-/// The number of access keys that an account can have. Two allow a rotation without downtime.
+/// The number of main keys that an account can have. Two allow a rotation without downtime.
 pub const MAX_KEYS: usize = 2;
+/// The number of limited keys that an account can have.
+pub const MAX_LIMITED_KEYS: usize = 100;
 
 /// The installation's connection to a Ceph Object Gateway. There is at most one, which can consist of several daemons.
 #[field_rules]
@@ -135,7 +137,7 @@ pub struct ObjectStorageAccountStatus {
     /// State and history.
     #[serde(flatten)]
     pub status: Status,
-    /// The newest access key that works.
+    /// The newest main key that works.
     pub access_key: Option<String>,
     /// The secret of `accessKey`. Only callers who may change the account get it, and never in lists or watches.
     pub secret_key: Option<String>,
@@ -163,6 +165,7 @@ impl std::fmt::Debug for ObjectStorageAccountStatus {
 }
 
 /// An access key of an account, without its secret.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessKey {
@@ -172,6 +175,28 @@ pub struct AccessKey {
     pub created_at: Timestamp,
     /// Whether the gateway has it.
     pub active: bool,
+    /// The name and limits of a limited key. A main key has none, and gives full access to the account.
+    pub limits: Option<KeyLimits>,
+}
+
+impl AccessKey {
+    /// Returns whether `text` is the key's ID in any case, or its name.
+    pub fn is_named(&self, text: &str) -> bool {
+        self.access_key.eq_ignore_ascii_case(text) || self.limits.as_ref().is_some_and(|own| own.name == text)
+    }
+}
+
+/// The name and limits of a key for an application. Such a key reaches objects, but cannot create, change or delete buckets.
+#[serde_with::skip_serializing_none]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct KeyLimits {
+    /// The name, which is unique within the account.
+    pub name: String,
+    /// Whether the key can only read and list.
+    pub read_only: bool,
+    /// The only bucket that the key reaches; absent for all.
+    pub bucket: Option<String>,
 }
 
 /// The contents of an account.
@@ -186,16 +211,32 @@ pub struct AccountUsage {
     pub buckets: u64,
 }
 
-/// Request to add an access key to an account. The earlier key works until it is revoked.
+/// Request to add a main key to an account. The earlier key works until it is revoked.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RotateAccessKey {}
+
+/// Request to add a limited key to an account. Its limits cannot be changed.
+#[serde_with::skip_serializing_none]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CreateAccessKey {
+    /// The name, which is unique within the account: up to 64 lower-case letters, digits, hyphens and dots.
+    #[schemars(length(min = 1, max = 64))]
+    pub name: String,
+    /// Lets the key only read and list.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub read_only: bool,
+    /// Limits the key to this existing bucket.
+    #[schemars(length(min = 3, max = 63))]
+    pub bucket: Option<String>,
+}
 
 /// Request to revoke an access key of an account.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RevokeAccessKey {
-    /// The access key ID.
+    /// The access key ID, or the name of a limited key.
     #[schemars(length(min = 1, max = 128))]
     pub access_key: String,
 }
@@ -225,6 +266,8 @@ pub struct Bucket {
     pub bytes: u64,
     /// The number of its objects.
     pub objects: u64,
+    /// Whether it has object lock. Lists omit this.
+    pub object_lock: Option<bool>,
 }
 
 /// Request to create a private bucket.
@@ -247,11 +290,15 @@ pub fn is_bucket_name(name: &str) -> bool {
         && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'))
 }
 
-/// Ready-made settings of S3 clients, with the account's newest key.
+/// Ready-made settings of S3 clients, with one of the account's keys.
 #[serde_with::skip_serializing_none]
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientSettings {
+    /// The access key ID.
+    pub access_key: String,
+    /// The secret of that key.
+    pub secret_key: String,
     /// Environment variables for a POSIX shell, which the AWS CLI, the AWS SDKs and Terraform read.
     pub env: String,
     /// A profile for `~/.aws/config`.

@@ -17,7 +17,7 @@ use crate::cd::{AttachCd, EjectCd};
 use crate::inference::ApiKey;
 use crate::message::MessageId;
 use crate::notification::{ConfirmAddress, SendTest};
-use crate::object_storage::{PurgeAccount, RevokeAccessKey, RotateAccessKey};
+use crate::object_storage::{CreateAccessKey, PurgeAccount, RevokeAccessKey, RotateAccessKey};
 use crate::rescue::{Rescue, Unrescue};
 use crate::upload::UploadCheckpoint;
 use crate::{Kind, StringMap, Urn};
@@ -172,6 +172,10 @@ workflows! {
     RotateAccessKey(RotateAccessKey) {
         name: "rotate-access-key", kinds: [ObjectStorageAccount], since: 6, verb: "rotate the key of",
         summary: "Add a second access key to an S3 account",
+    }
+    CreateAccessKey(CreateAccessKey) {
+        name: "create-access-key", kinds: [ObjectStorageAccount], since: 7, verb: "create a key for",
+        summary: "Add a key to an S3 account that reaches only objects, optionally read-only or in one bucket",
     }
     RevokeAccessKey(RevokeAccessKey) {
         name: "revoke-access-key", kinds: [ObjectStorageAccount], since: 6, verb: "revoke a key of",

@@ -6,7 +6,9 @@
 mod accounts;
 mod buckets;
 mod endpoint;
+mod keys;
 mod probe;
+mod purges;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -22,6 +24,7 @@ use serde::de::DeserializeOwned;
 use crate::pki::Sealer;
 pub(crate) use buckets::GatewayBucket;
 use endpoint::{Endpoint, KeyPair, SignedRequest};
+use purges::Purges;
 
 /// The time that the gateway has for a request, unless that deletes the objects of a bucket.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
@@ -96,6 +99,7 @@ pub(crate) struct ObjectGateway {
     admin: Vec<Endpoint>,
     /// The position in `admin` of the endpoint that answered last.
     preferred: AtomicUsize,
+    pub(crate) purges: Purges,
 }
 
 impl ObjectGateway {
@@ -113,6 +117,7 @@ impl ObjectGateway {
             s3: Endpoint::new(s3, spec.ca_certificate.as_deref(), spec.region())?,
             admin: admin.collect::<Result<_, _>>()?,
             preferred: AtomicUsize::new(0),
+            purges: Purges::default(),
         })
     }
 

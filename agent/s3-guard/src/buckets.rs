@@ -126,8 +126,7 @@ async fn create_configured(
     if (locks || !tags.tag.is_empty())
         && gateway.call(&create.related(Method::HEAD, create.target.clone()), "").await?.status().is_success()
     {
-        let message = "The bucket exists already, and was not changed.";
-        return Ok(S3Error::new(StatusCode::CONFLICT, "BucketAlreadyOwnedByYou", message).into_response());
+        return Ok(S3Error::bucket_exists().into_response());
     }
     // The gateway rejects a configuration without a region.
     let configuration = match location_constraint.is_empty() {
@@ -159,13 +158,15 @@ pub(crate) async fn list(gateway: &Gateway, mut request: GatewayRequest) -> Resu
         ));
     };
     let response = gateway.call(&request, "").await?;
-    if !response.status().is_success() || query.is_empty() {
+    let only = request.caller.as_ref().and_then(|key| key.limits.as_ref()?.bucket.as_ref());
+    if !response.status().is_success() || (query.is_empty() && only.is_none()) {
         return Ok(response);
     }
     let mut page: ListAllMyBucketsResult = documents::parse(response.body())?;
     page.prefix = query.remove("prefix");
     let (prefix, after) = (page.prefix.as_deref().unwrap_or_default(), query.get("continuation-token"));
     let buckets = &mut page.buckets.bucket;
+    buckets.retain(|bucket| only.is_none_or(|only| bucket.name == *only));
     buckets.retain(|bucket| bucket.name.starts_with(prefix) && Some(&bucket.name) > after);
     page.continuation_token = (buckets.len() > limit).then(|| buckets[limit - 1].name.clone());
     buckets.truncate(limit);

@@ -219,4 +219,9 @@ impl Call {
     pub(crate) fn is_read(&self) -> bool {
         matches!(self.method, "GET" | "HEAD")
     }
+
+    /// Returns whether the call creates or deletes a bucket, or changes its settings.
+    pub(crate) fn changes_bucket(&self) -> bool {
+        self.level == Level::Bucket && matches!(self.method, "PUT" | "DELETE")
+    }
 }

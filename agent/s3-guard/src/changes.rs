@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Method, Response};
+use http::{HeaderMap, HeaderValue, Response};
 
 use crate::calls::table::{COMPLETE_UPLOAD, COPY_OBJECT, COPY_PART, CREATE_BUCKET, PUT_LIFECYCLE};
 use crate::calls::{Call, Content};
@@ -44,7 +44,7 @@ pub(crate) async fn change(
     if !document.is_empty() {
         request.headers.insert("content-md5", md5(&document)?);
     }
-    if request.target.key.is_empty() && request.method != Method::POST {
+    if call.changes_bucket() {
         let changed = buckets::exclusively(gateway, &request, gateway.call(&request, document)).await?;
         return Ok(if call.name == PUT_LIFECYCLE {
             lifecycle::with_transition_minimum(changed)

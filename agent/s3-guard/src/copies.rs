@@ -59,11 +59,18 @@ pub(crate) async fn check_source(gateway: &Gateway, copy: &GatewayRequest) -> Re
 
 /// Makes the source of a copy, if there is one, a bucket of `tenant` instead of one of the caller.
 pub(crate) fn qualify_source(headers: &mut HeaderMap, tenant: &str) -> Result<()> {
+    let Some(source) = normalise_source(headers)? else { return Ok(()) };
+    set_source(headers, &Target { bucket: source.full_bucket(tenant), ..source })
+}
+
+/// Returns the source of a copy, if there is one. Its header is rewritten, so that the gateway cannot read it differently.
+pub(crate) fn normalise_source(headers: &mut HeaderMap) -> Result<Option<Target>> {
     if !headers.contains_key("x-amz-copy-source") {
-        return Ok(());
+        return Ok(None);
     }
     let source = parse_source(header_text(headers, "x-amz-copy-source"))?;
-    set_source(headers, &Target { bucket: source.full_bucket(tenant), ..source })
+    set_source(headers, &source)?;
+    Ok(Some(source))
 }
 
 fn set_source(headers: &mut HeaderMap, source: &Target) -> Result<()> {

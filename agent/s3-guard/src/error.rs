@@ -35,6 +35,11 @@ impl S3Error {
         S3Error::new(StatusCode::NOT_IMPLEMENTED, "NotImplemented", message)
     }
 
+    pub(crate) fn bucket_exists() -> S3Error {
+        let message = "The bucket exists already, and was not changed.";
+        S3Error::new(StatusCode::CONFLICT, "BucketAlreadyOwnedByYou", message)
+    }
+
     /// Logs why the gateway has failed, which is none of the tenant's business.
     pub(crate) fn unavailable(cause: impl std::fmt::Debug) -> S3Error {
         eprintln!("the gateway has failed: {cause:?}");

@@ -1,15 +1,19 @@
 //! Uploads from a browser's form. The signature is among the fields, so the gateway verifies it, and the body is passed on unchanged.
+//! Only the signature of a key with limits is replaced, because the gateway has another secret for that.
 
+use std::collections::HashMap;
 use std::convert::Infallible;
 
 use bytes::Bytes;
 use http::HeaderMap;
+use memchr::memmem;
 
 use crate::calls::{Names, is_listed};
 use crate::error::{Result, S3Error};
 use crate::gateway::header_text;
 use crate::payload::Payload;
 use crate::signature::v4::{S3, parse_credential};
+use crate::signature::{Credential, check_signature, v2, v4};
 
 /// The fields before the file may take this much, which is more than S3 allows.
 const MAX_FIELD_BYTES: usize = 64 << 10;
@@ -31,8 +35,42 @@ const FIELDS: Names = &[
 pub(crate) struct FormStart {
     /// The bytes that have been read.
     pub(crate) bytes: Bytes,
-    /// The key that claims to have signed the form.
-    pub(crate) access_key: Option<String>,
+    /// The fields before the file, by their names in lower case.
+    fields: HashMap<String, Bytes>,
+}
+
+impl FormStart {
+    fn field(&self, name: &str) -> Option<&str> {
+        str::from_utf8(self.fields.get(name)?).ok()
+    }
+
+    /// Returns the key that claims to have signed the form.
+    pub(crate) fn access_key(&self) -> Option<String> {
+        match self.field("x-amz-credential") {
+            Some(credential) => parse_credential(credential, S3).map(|(key, _)| key),
+            None => self.field("awsaccesskeyid").map(str::to_owned),
+        }
+    }
+
+    /// Verifies the signature of the policy, and replaces it by the one that the gateway expects.
+    pub(crate) fn sign_for_gateway(&mut self, key: &Credential) -> Result<()> {
+        let policy = self.field("policy").unwrap_or_default().as_bytes();
+        let credential = self.field("x-amz-credential");
+        let sign = |secret: &str| match credential {
+            Some(credential) => v4::sign_policy(secret, credential, policy),
+            None => v2::sign_text(secret, policy),
+        };
+        let name = if credential.is_some() { "x-amz-signature" } else { "signature" };
+        let signature = sign(&key.secret_key);
+        check_signature(&signature, self.field(name).unwrap_or_default())?;
+        // A second copy could be in metadata, from which the client would read the new signature.
+        let [start] = Vec::from_iter(memmem::find_iter(&self.bytes, &signature))[..] else {
+            return Err(S3Error::invalid("MalformedPOSTRequest", "The form repeats its signature."));
+        };
+        let (before, after) = (&self.bytes[..start], &self.bytes[start + signature.len()..]);
+        self.bytes = [before, sign(&key.gateway_secret).as_bytes(), after].concat().into();
+        Ok(())
+    }
 }
 
 /// Reads and checks the fields before the file.
@@ -53,22 +91,17 @@ pub(crate) async fn read_fields(payload: &mut Payload<'_>, headers: &HeaderMap) 
     let bytes = Bytes::from(bytes);
     let mut form =
         multer::Multipart::new(futures_util::stream::iter([Ok::<_, Infallible>(bytes.clone())]), boundary);
-    let mut access_key = None;
+    let mut fields = HashMap::new();
     loop {
         let field = form.next_field().await.and_then(|field| field.ok_or(multer::Error::IncompleteStream));
         let field = field.map_err(malformed)?;
         let name = field.name().unwrap_or_default().to_ascii_lowercase();
-        match name.as_str() {
-            "file" => return Ok(FormStart { bytes, access_key }),
-            "awsaccesskeyid" => access_key = Some(field.text().await.map_err(malformed)?),
-            "x-amz-credential" => {
-                access_key =
-                    parse_credential(&field.text().await.map_err(malformed)?, S3).map(|(key, _)| key);
-            }
-            _ if is_listed(IGNORED_FIELDS, &name) && !is_listed(FIELDS, &name) => {
-                return Err(S3Error::unsupported(&format!("the field {name} in a form")));
-            }
-            _ => {}
+        if name == "file" {
+            return Ok(FormStart { bytes, fields });
         }
+        if is_listed(IGNORED_FIELDS, &name) && !is_listed(FIELDS, &name) {
+            return Err(S3Error::unsupported(&format!("the field {name} in a form")));
+        }
+        fields.insert(name, field.bytes().await.map_err(malformed)?);
     }
 }

@@ -19,6 +19,7 @@ use crate::error::{Result, S3Error};
 use crate::signature::{self, Credential};
 use crate::target::{Target, encode_query};
 
+const SCHEME: &str = "http://";
 /// Less than the 65 seconds after which the gateway closes an idle connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -65,6 +66,8 @@ impl GatewayRequest {
 /// The connections to the gateway.
 pub(crate) struct Gateway {
     address: SocketAddr,
+    /// The address as a URL.
+    origin: String,
     client: Client<HttpConnector, Body>,
     own_key: Arc<Credential>,
     is_ceph_16: AtomicBool,
@@ -82,6 +85,7 @@ impl Gateway {
             .build(connector);
         Gateway {
             address,
+            origin: format!("{SCHEME}{address}"),
             client,
             own_key: Arc::new(own_key),
             is_ceph_16: AtomicBool::new(false),
@@ -89,8 +93,8 @@ impl Gateway {
         }
     }
 
-    pub(crate) fn origin(&self) -> String {
-        format!("http://{}", self.address)
+    pub(crate) fn origin(&self) -> &str {
+        &self.origin
     }
 
     /// Waits until the gateway accepts connections.
@@ -121,7 +125,7 @@ impl Gateway {
         let query = encode_query(&request.target.query);
         let mut headers = request.headers.clone();
         // A gateway with `rgw_dns_name` would look for a bucket in any host name.
-        headers.insert(header::HOST, header_value(&self.address.to_string())?);
+        headers.insert(header::HOST, header_value(&self.origin[SCHEME.len()..])?);
         if matches!(request.method, Method::PUT | Method::POST) {
             headers.insert(header::CONTENT_LENGTH, length.into());
         }
@@ -131,7 +135,7 @@ impl Gateway {
             signature::v4::sign(caller, &request.method, &path, &query, &mut headers)?;
         }
         let separator = if query.is_empty() { "" } else { "?" };
-        let uri = format!("{}{path}{separator}{query}", self.origin());
+        let uri = format!("{}{path}{separator}{query}", self.origin);
         let prepared = Request::builder().method(&request.method).uri(uri).body(body);
         let mut prepared = prepared.map_err(|_| S3Error::invalid("InvalidURI", "The URL is too long."))?;
         *prepared.headers_mut() = headers;

@@ -10,7 +10,7 @@
 //!
 //! - The gateway gets a request that the guard has built from listed parameters and headers, never the client's own bytes. Only a
 //!   browser's form is passed on as it is.
-//! - That request is signed with the caller's key. The gateway thus decides every permission, and applies revocations at once.
+//! - That request is signed with the caller's key. The gateway thus decides the account's permissions, and applies revocations at once.
 //! - A write gets its last bytes only after its checksums and its condition have passed.
 //!
 //! Deliberately absent: state of its own. Any number of guards can serve one gateway.
@@ -28,6 +28,7 @@ mod gateway;
 mod identity;
 mod lease;
 mod lifecycle;
+mod limits;
 mod multipart;
 mod payload;
 mod policy;

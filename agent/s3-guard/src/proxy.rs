@@ -18,7 +18,7 @@ use crate::shares::{Group, Share, Shares};
 use crate::signature::{Caller, Signature, lift_parameters};
 use crate::target::Target;
 use crate::users::Users;
-use crate::{buckets, changes, copies, form, identity, lifecycle, multipart, reads, uploads};
+use crate::{buckets, changes, copies, form, identity, lifecycle, limits, multipart, reads, uploads};
 
 /// The guard, without its listener.
 pub(crate) struct Proxy {
@@ -107,8 +107,11 @@ impl Proxy {
         remove_chunked_encoding(&mut headers);
         // Bucket policies can name the client's address.
         headers.insert("x-forwarded-for", header_value(&client.to_canonical().to_string())?);
-        let request =
+        let mut request =
             GatewayRequest { method: head.method.clone(), target, headers, caller: caller.credential };
+        if let Some(key) = request.caller.clone() {
+            limits::check(&self.gateway, &key, call, &mut request).await?;
+        }
         match call.name {
             LIST_BUCKETS => return Ok(buckets::list(&self.gateway, request).await?.map(whole)),
             GET_LIFECYCLE => return Ok(lifecycle::get(&self.gateway, &request).await?.map(whole)),
@@ -129,7 +132,7 @@ impl Proxy {
                 .await
                 .map(|response| response.map(whole)),
             Content::Form => {
-                let stored = self.post_form(request, &mut payload).await?;
+                let stored = self.post_form(call, request, &mut payload).await?;
                 Ok(with_location(stored, &self.gateway, &origin)?.map(whole))
             }
             _ => {
@@ -170,7 +173,8 @@ impl Proxy {
         let mut request =
             GatewayRequest::new(Method::OPTIONS, Target::new(&target.bucket, &target.key, &[]), None);
         if let Some(signature) = signature {
-            request.target.bucket = self.bucket_of(signature.access_key(), &target).await?;
+            let key = self.users.key(&self.gateway, signature.access_key()).await?;
+            request.target.bucket = target.full_bucket(&key.tenant);
         }
         for name in
             [header::ORIGIN, header::ACCESS_CONTROL_REQUEST_METHOD, header::ACCESS_CONTROL_REQUEST_HEADERS]
@@ -182,20 +186,21 @@ impl Proxy {
         self.gateway.call(&request, "").await
     }
 
-    /// Returns the full name of the bucket that the owner of a key means.
-    async fn bucket_of(&self, access_key: &str, target: &Target) -> Result<String> {
-        Ok(target.full_bucket(&self.users.key(&self.gateway, access_key).await?.tenant))
-    }
-
     async fn post_form(
         &self,
+        call: &Call,
         mut request: GatewayRequest,
         payload: &mut Payload<'_>,
     ) -> Result<Response<Bytes>> {
-        let start = form::read_fields(payload, &request.headers).await?;
-        // The gateway looks for the bucket before it reads the key.
-        if let Some(access_key) = &start.access_key {
-            request.target.bucket = self.bucket_of(access_key, &request.target).await?;
+        let mut start = form::read_fields(payload, &request.headers).await?;
+        if let Some(access_key) = start.access_key() {
+            let key = self.users.key(&self.gateway, &access_key).await?;
+            // The gateway looks for the bucket before it reads the key.
+            request.target.bucket = request.target.full_bucket(&key.tenant);
+            if key.limits.is_some() {
+                start.sign_for_gateway(&key)?;
+                limits::check(&self.gateway, &key, call, &mut request).await?;
+            }
         }
         uploads::stream(&self.gateway, request, start.bytes, payload, None).await
     }

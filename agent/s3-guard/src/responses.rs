@@ -24,7 +24,7 @@ pub(crate) fn with_location(
     origin: &str,
 ) -> Result<Response<Bytes>> {
     let own = gateway.origin();
-    if let Some(path) = header_text(response.headers(), "location").strip_prefix(&own) {
+    if let Some(path) = header_text(response.headers(), "location").strip_prefix(own) {
         let location = header_value(&format!("{origin}{path}"))?;
         response.headers_mut().insert(header::LOCATION, location);
     }

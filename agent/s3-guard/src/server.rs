@@ -100,7 +100,7 @@ fn tls_acceptor(pem: &[u8]) -> Result<TlsAcceptor, Box<dyn std::error::Error>> {
 async fn serve(settings: GuardSettings) -> Result<(), StartError> {
     let GuardSettings { listen, domain, tls, gateway, access_key, secret_key } = settings;
     let tls = tls_acceptor(tls.as_bytes()).map_err(|error| StartError::Tls(error.to_string()))?;
-    let gateway = Gateway::new(gateway, Credential { access_key, secret_key, tenant: String::new() });
+    let gateway = Gateway::new(gateway, Credential::new(access_key, secret_key, String::new()));
     let proxy = Arc::new(Proxy::new(gateway, domain.map(|domain| domain.to_ascii_lowercase())));
     let mut terminate = signal(SignalKind::terminate())?;
     let connections = GracefulShutdown::new();

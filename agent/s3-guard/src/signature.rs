@@ -3,7 +3,7 @@
 //! Invariant: a request with an `x-amz-` header that its signature does not cover is refused. Otherwise the holder of a presigned URL
 //! could add an ACL, or turn an upload into a copy of any object.
 
-mod v2;
+pub(crate) mod v2;
 pub(crate) mod v4;
 
 use std::sync::Arc;
@@ -39,9 +39,34 @@ const PARAMETERS: [&str; 9] = [
 /// An access key with its secret.
 pub(crate) struct Credential {
     pub(crate) access_key: String,
+    /// The secret with which clients sign.
     pub(crate) secret_key: String,
+    /// The secret that the gateway has. It differs only for a key with [limits](crate::limits).
+    pub(crate) gateway_secret: String,
     /// The gateway's tenant, in which the key's bucket names are looked up.
     pub(crate) tenant: String,
+    pub(crate) limits: Option<KeyLimits>,
+}
+
+/// The limits of a key for an application.
+pub(crate) struct KeyLimits {
+    pub(crate) is_read_only: bool,
+    /// The only bucket that the key reaches, if it has one.
+    pub(crate) bucket: Option<String>,
+}
+
+impl Credential {
+    /// Reads a key as the gateway stores it.
+    pub(crate) fn new(access_key: String, gateway_secret: String, tenant: String) -> Credential {
+        let (secret_key, limits) = match Vec::from_iter(gateway_secret.split(':'))[..] {
+            ["limited", secret, _hidden, access @ ("read" | "write"), bucket, _name] => {
+                let bucket = (!bucket.is_empty()).then(|| bucket.to_owned());
+                (secret.to_owned(), Some(KeyLimits { is_read_only: access == "read", bucket }))
+            }
+            _ => (gateway_secret.clone(), None),
+        };
+        Credential { access_key, secret_key, gateway_secret, tenant, limits }
+    }
 }
 
 /// An unverified signature.
@@ -142,7 +167,7 @@ pub(crate) fn lift_parameters(query: &mut Query, headers: &mut HeaderMap) -> Res
     Ok(())
 }
 
-fn check_signature(expected: &str, given: &str) -> Result<()> {
+pub(crate) fn check_signature(expected: &str, given: &str) -> Result<()> {
     let message = "The signature does not match the request. Check the secret key, and that nothing has changed the request.";
     verify_slices_are_equal(expected.as_bytes(), given.as_bytes())
         .map_err(|_| S3Error::denied("SignatureDoesNotMatch", message))

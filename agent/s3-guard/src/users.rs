@@ -53,7 +53,7 @@ impl Users {
                 return Ok(None);
             };
             let key = keys.into_iter().find(|key| key.access_key == access_key);
-            Ok(key.map(|UserKey { access_key, secret_key }| Credential { access_key, secret_key, tenant }))
+            Ok(key.map(|key| Credential::new(key.access_key, key.secret_key, tenant)))
         };
         let message = "The access key does not exist, or has been revoked.";
         self.keys

@@ -4,12 +4,17 @@ use reqwest::Method;
 
 use super::{Client, ClientError};
 use crate::Urn;
-use crate::object_storage::{BucketList, ClientSettings, CreateBucket, PROVIDER};
+use crate::object_storage::{Bucket, BucketList, ClientSettings, CreateBucket, PROVIDER};
 
 impl Client {
     /// Returns the buckets of an S3 account, as the gateway has them now.
     pub async fn buckets(&self, account: &Urn) -> Result<BucketList, ClientError> {
         self.get_with_query(&path(account, "buckets"), &()).await
+    }
+
+    /// Returns one bucket of an S3 account.
+    pub async fn bucket(&self, account: &Urn, name: &str) -> Result<Bucket, ClientError> {
+        self.get_with_query(&bucket_path(account, name), &()).await
     }
 
     /// Creates a bucket in an S3 account.
@@ -20,20 +25,40 @@ impl Client {
 
     /// Deletes an empty bucket of an S3 account.
     pub async fn delete_bucket(&self, account: &Urn, name: &str) -> Result<(), ClientError> {
-        // The name must stay one segment of the path.
-        let name = percent_encoding::utf8_percent_encode(name, percent_encoding::NON_ALPHANUMERIC);
-        let url = format!("{}{}/{name}", self.base_url(), path(account, "buckets"));
+        let url = format!("{}{}", self.base_url(), bucket_path(account, name));
         self.send(Method::DELETE, &url, None, None).await.map(drop)
     }
 
-    /// Returns the settings of S3 clients. They expect a private certificate authority, if there is one, in `ca_file`.
+    /// Deletes a bucket with all its objects, and returns when it is gone, which can take hours.
+    pub async fn purge_bucket(&self, account: &Urn, name: &str) -> Result<(), ClientError> {
+        let url = format!("{}{}?purge=true", self.base_url(), bucket_path(account, name));
+        let mut has_begun = false;
+        loop {
+            // The server holds each request for some seconds.
+            match self.send(Method::DELETE, &url, None, None).await {
+                Ok((202, _)) => has_begun = true,
+                Err(error) if has_begun && error.status() == Some(404) => return Ok(()),
+                outcome => return outcome.map(drop),
+            }
+        }
+    }
+
+    /// Returns the settings of S3 clients, with the key of this name or ID, or else the newest main key. They expect a private
+    /// certificate authority, if there is one, in `ca_file`.
     pub async fn s3_client_settings(
         &self,
         account: &Urn,
-        ca_file: &str,
+        key: Option<&str>,
+        ca_file: Option<&str>,
     ) -> Result<ClientSettings, ClientError> {
-        self.get_with_query(&path(account, "client-settings"), &[("caFile", ca_file)]).await
+        self.get_with_query(&path(account, "client-settings"), &[("key", key), ("caFile", ca_file)]).await
     }
+}
+
+fn bucket_path(account: &Urn, name: &str) -> String {
+    // The name must stay one segment of the path.
+    let name = percent_encoding::utf8_percent_encode(name, percent_encoding::NON_ALPHANUMERIC);
+    path(account, &format!("buckets/{name}"))
 }
 
 fn path(account: &Urn, last: &str) -> String {

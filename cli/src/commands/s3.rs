@@ -4,7 +4,8 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 
 use rempart_api::object_storage::{
-    Bucket, CreateBucket, ObjectStorageAccountStatus, PurgeAccount, RevokeAccessKey, RotateAccessKey,
+    Bucket, CreateAccessKey, CreateBucket, ObjectStorageAccountStatus, PurgeAccount, RevokeAccessKey,
+    RotateAccessKey,
 };
 use rempart_api::workflow::Workflow;
 use rempart_api::{Kind, ResourceView, Urn};
@@ -35,6 +36,7 @@ Examples: rempart s3 create assets
     /// Print the settings of an S3 client, with the secret key
     #[command(after_help = "\
 Examples: eval \"$(rempart s3 settings assets)\"
+          rempart s3 settings assets --key website
           rempart s3 settings assets --for aws >>~/.aws/config
           rempart s3 settings assets --for rclone >>~/.config/rclone/rclone.conf
 
@@ -42,6 +44,9 @@ After a rotation, replace the earlier profile or remote instead of appending a s
     Settings {
         #[command(flatten)]
         account: Account,
+        /// Name or ID of the key (default: the newest main key)
+        #[arg(long)]
+        key: Option<String>,
         /// The client, or `ca` for the endpoint's private certificate authority
         #[arg(long = "for", value_name = "CLIENT", default_value = "env")]
         client: S3Client,
@@ -51,7 +56,26 @@ After a rotation, replace the earlier profile or remote instead of appending a s
     },
     /// List the access keys of an account
     Keys(Account),
-    /// Add a second access key; the first one works until it is revoked
+    /// Create a key for an application, which reaches objects but cannot change buckets
+    #[command(after_help = "\
+Examples: rempart s3 create-key assets website --bucket photos
+          rempart s3 create-key assets mirror --read-only")]
+    CreateKey {
+        #[command(flatten)]
+        account: Account,
+        /// Name of the key
+        #[arg(value_name = "NAME")]
+        key: String,
+        /// Limit the key to this bucket
+        #[arg(long)]
+        bucket: Option<String>,
+        /// Let the key only read and list
+        #[arg(long)]
+        read_only: bool,
+        #[command(flatten)]
+        wait_options: WaitOptions,
+    },
+    /// Add a second main key; the first one works until it is revoked
     RotateKey {
         #[command(flatten)]
         account: Account,
@@ -62,7 +86,7 @@ After a rotation, replace the earlier profile or remote instead of appending a s
     RevokeKey {
         #[command(flatten)]
         account: Account,
-        /// The access key, as `keys` lists it
+        /// The access key or its name, as `keys` lists them
         key: String,
         #[command(flatten)]
         wait_options: WaitOptions,
@@ -87,6 +111,17 @@ After a rotation, replace the earlier profile or remote instead of appending a s
         /// Name of the bucket
         #[arg(value_name = "NAME")]
         bucket: String,
+    },
+    /// Delete a bucket with all its objects
+    PurgeBucket {
+        #[command(flatten)]
+        account: Account,
+        /// Name of the bucket
+        #[arg(value_name = "NAME")]
+        bucket: String,
+        /// Do not ask for confirmation
+        #[arg(long, short)]
+        yes: bool,
     },
     /// Delete an account with all its buckets and objects
     Purge {
@@ -167,10 +202,20 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
             session.screen.note(&format!("{verb} {}.", full_name(&urn)));
             output::one(session.screen, KIND, &view)
         }
-        Command::Settings { account, client, authority_path } => {
-            print_settings(session, &urn_of(account)?, *client, authority_path.as_deref()).await
+        Command::Settings { account, key, client, authority_path } => {
+            print_settings(session, &urn_of(account)?, key.as_deref(), *client, authority_path.as_deref())
+                .await
         }
         Command::Keys(account) => print_keys(session, &session.get(&urn_of(account)?).await?),
+        Command::CreateKey { account, key, bucket, read_only, wait_options } => {
+            let urn = urn_of(account)?;
+            let request =
+                CreateAccessKey { name: key.clone(), read_only: *read_only, bucket: bucket.clone() };
+            workflow::execute(session, &urn, &Workflow::CreateAccessKey(request)).await?;
+            print_keys(session, &applied(session, &urn, *wait_options).await?)?;
+            session.screen.note(&format!("To use it: rempart s3 settings {} --key {key}", urn.name()));
+            Ok(())
+        }
         Command::RotateKey { account, wait_options } => {
             let urn = urn_of(account)?;
             workflow::execute(session, &urn, &Workflow::RotateAccessKey(RotateAccessKey::default())).await?;
@@ -229,6 +274,9 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
             session.screen.note(&format!("Deleted bucket {bucket} of {}.", full_name(&urn)));
             output::for_scripts(session.screen, &json!({ "name": bucket }))
         }
+        Command::PurgeBucket { account, bucket, yes } => {
+            purge_bucket(session, &urn_of(account)?, bucket, *yes).await
+        }
         Command::Purge { account, yes, dry_run, wait_options } => {
             let (urn, request) = (urn_of(account)?, Workflow::PurgeAccount(PurgeAccount::default()));
             // Ask only if the purge can begin.
@@ -285,11 +333,20 @@ fn print_keys(session: &Session<'_>, view: &ResourceView) -> Result<()> {
     }
     let rows = keys.iter().map(|key| {
         let state = if key.active { "active" } else { "pending" };
-        let cells =
-            [sanitise(&key.access_key), state.to_owned(), quantity::age(key.created_at, quantity::now_ms())];
-        Vec::from(cells.map(Cell::from))
+        let age = quantity::age(key.created_at, quantity::now_ms());
+        let (name, access, bucket) = match &key.limits {
+            None => ("", "full", None),
+            Some(limits) => (
+                &*limits.name,
+                if limits.read_only { "read-only" } else { "read-write" },
+                limits.bucket.as_deref(),
+            ),
+        };
+        let cells = [&key.access_key, name, access, bucket.unwrap_or("(all)"), state, &age];
+        Vec::from(cells.map(|text| Cell::from(sanitise(text))))
     });
-    session.screen.print(&render(session.screen, &["ACCESS-KEY", "STATE", "AGE"], &Vec::from_iter(rows)))
+    let headings = ["ACCESS-KEY", "NAME", "ACCESS", "BUCKET", "STATE", "AGE"];
+    session.screen.print(&render(session.screen, &headings, &Vec::from_iter(rows)))
 }
 
 fn bucket_row(bucket: &Bucket) -> Vec<Cell> {
@@ -310,11 +367,12 @@ fn own_authority_path(session: &Session<'_>) -> Result<PathBuf> {
 async fn print_settings(
     session: &Session<'_>,
     urn: &Urn,
+    key: Option<&str>,
     client: S3Client,
     authority_path: Option<&str>,
 ) -> Result<()> {
     let path = authority_path.map_or_else(|| own_authority_path(session), |path| Ok(path.into()))?;
-    let settings = session.client.s3_client_settings(urn, &path.to_string_lossy()).await;
+    let settings = session.client.s3_client_settings(urn, key, Some(&path.to_string_lossy())).await;
     let settings = settings.map_err(|error| session.failure("get the settings of", urn, &error))?;
     if let (Some(authority), None) = (&settings.ca_certificate, authority_path) {
         config::write_private(&path, authority)?;
@@ -331,6 +389,18 @@ async fn print_settings(
             Failure::failed("the endpoint has no private certificate authority; clients need none")
         })?,
     })
+}
+
+async fn purge_bucket(session: &Session<'_>, urn: &Urn, name: &str, is_confirmed: bool) -> Result<()> {
+    let failure = |error| session.failure("purge a bucket of", urn, &error);
+    let bucket = session.client.bucket(urn, name).await.map_err(failure)?;
+    let size = quantity::bytes(bucket.bytes);
+    let question =
+        format!("Delete bucket {name} of {} with {size} of objects? This cannot be undone.", full_name(urn));
+    terminal::confirm(session.screen, is_confirmed, &question).await?;
+    session.client.purge_bucket(urn, name).await.map_err(failure)?;
+    session.screen.note(&format!("Purged bucket {name} of {}.", full_name(urn)));
+    output::for_scripts(session.screen, &json!({ "name": name }))
 }
 
 async fn purge_question(session: &Session<'_>, urn: &Urn) -> String {

@@ -27,7 +27,14 @@ struct AccountPath {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct SettingsQuery {
+    key: Option<String>,
     ca_file: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct DeletionQuery {
+    #[serde(default)]
+    purge: bool,
 }
 
 /// Returns the caller, and the account and the bucket in the path.
@@ -48,6 +55,11 @@ pub(super) async fn list_buckets(context: RequestContext, mut request: HttpReque
     Ok(uncached(context.settings.service.list_buckets(&caller, &urn).await?))
 }
 
+pub(super) async fn show_bucket(context: RequestContext, mut request: HttpRequest) -> HttpResult {
+    let (caller, urn, bucket) = target(&context, &mut request).await?;
+    Ok(uncached(context.settings.service.show_bucket(&caller, &urn, &bucket).await?))
+}
+
 pub(super) async fn create_bucket(context: RequestContext, mut request: HttpRequest) -> HttpResult {
     let (caller, urn, _) = target(&context, &mut request).await?;
     let service = &context.settings.service;
@@ -61,12 +73,20 @@ pub(super) async fn create_bucket(context: RequestContext, mut request: HttpRequ
 
 pub(super) async fn delete_bucket(context: RequestContext, mut request: HttpRequest) -> HttpResult {
     let (caller, urn, bucket) = target(&context, &mut request).await?;
-    context.settings.service.delete_bucket(context.id, &caller, &urn, &bucket).await?;
+    let DeletionQuery { purge } = parameters(request.uri())?;
+    let service = &context.settings.service;
+    if !purge {
+        service.delete_bucket(context.id, &caller, &urn, &bucket).await?;
+    } else if !service.purge_bucket(context.id, &caller, &urn, &bucket).await? {
+        return Ok(StatusCode::ACCEPTED.into_response());
+    }
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 pub(super) async fn show_client_settings(context: RequestContext, mut request: HttpRequest) -> HttpResult {
     let (caller, urn, _) = target(&context, &mut request).await?;
-    let SettingsQuery { ca_file } = parameters(request.uri())?;
-    Ok(uncached(context.settings.service.client_settings(&caller, &urn, ca_file.as_deref()).await?))
+    let SettingsQuery { key, ca_file } = parameters(request.uri())?;
+    Ok(uncached(
+        context.settings.service.client_settings(&caller, &urn, key.as_deref(), ca_file.as_deref()).await?,
+    ))
 }

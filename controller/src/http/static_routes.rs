@@ -119,7 +119,9 @@ pub(super) static TABLE: LazyLock<Vec<StaticRoute>> = LazyLock::new(|| {
         at(api::object_storage::BUCKETS)
             .get(Readers, object_storage::list_buckets)
             .post(Access::Writers, object_storage::create_bucket),
-        at(api::object_storage::BUCKET).delete(Access::Writers, object_storage::delete_bucket),
+        at(api::object_storage::BUCKET)
+            .get(Readers, object_storage::show_bucket)
+            .delete(Access::Writers, object_storage::delete_bucket),
         at(api::object_storage::CLIENT_SETTINGS).get(Access::Writers, object_storage::show_client_settings),
         at(api::image::DISTRIBUTIONS).get(Authenticated, distributions::list),
         at(api::metrics::CURRENT).get(Readers, instance_metrics::current),

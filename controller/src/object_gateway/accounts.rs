@@ -10,6 +10,7 @@ use reqwest::Method;
 use serde::Deserialize;
 
 use super::buckets::MIN_OBJECT_BYTES;
+use super::keys::GatewayKey;
 use super::{GatewayBucket, GatewayError, ObjectGateway, unless};
 
 pub(super) const USER: &str = "/admin/user";
@@ -23,12 +24,6 @@ struct GatewayUser {
     max_buckets: i64,
     keys: Vec<GatewayKey>,
     user_quota: GatewayQuota,
-}
-
-#[derive(Deserialize)]
-struct GatewayKey {
-    access_key: String,
-    secret_key: String,
 }
 
 #[derive(Deserialize)]
@@ -47,9 +42,7 @@ impl ObjectGateway {
         let uid = gateway_user(account.uid);
         let user: Option<GatewayUser> = unless("NoSuchUser", self.read(USER, &[("uid", &uid)]).await)?;
         let Some(keys) = &account.keys else {
-            let keys =
-                user.into_iter().flat_map(|user| user.keys).filter(|key| self.is_derived(account, key));
-            return Ok(ObjectStorageEvent::KeysFound(keys.map(|key| key.access_key).collect()));
+            return Ok(self.report_keys(account.uid, &user.map(|user| user.keys).unwrap_or_default()));
         };
         let user = match user {
             Some(user) => user,
@@ -58,7 +51,7 @@ impl ObjectGateway {
         };
         // The limits come before the keys, so that no key ever works without them.
         self.set_limits(&uid, &user, account).await?;
-        self.set_keys(&uid, &user, account, keys).await?;
+        self.set_keys(&uid, &user.keys, account, keys).await?;
         self.set_alias(account).await?;
 
         let buckets = self.buckets(account.uid).await?;
@@ -136,33 +129,6 @@ impl ObjectGateway {
                 ("max-objects", &objects),
                 ("enabled", "true"),
             ];
-            self.change(Method::PUT, USER, &query).await?;
-        }
-        Ok(())
-    }
-
-    fn is_derived(&self, account: &DesiredAccount, key: &GatewayKey) -> bool {
-        key.secret_key == self.sealer.s3_secret_key(account.uid, &key.access_key)
-    }
-
-    /// Gives the user exactly the keys `wanted`. Revocations come first, because they are the more urgent.
-    async fn set_keys(
-        &self,
-        uid: &str,
-        user: &GatewayUser,
-        account: &DesiredAccount,
-        wanted: &[String],
-    ) -> Result<(), GatewayError> {
-        for key in user.keys.iter().filter(|key| !wanted.contains(&key.access_key)) {
-            let query = [("key", ""), ("uid", uid), ("access-key", &key.access_key)];
-            self.change(Method::DELETE, USER, &query).await?;
-        }
-        let has =
-            |id: &String| user.keys.iter().any(|key| key.access_key == *id && self.is_derived(account, key));
-        for id in wanted.iter().filter(|id| !has(id)) {
-            let secret = self.sealer.s3_secret_key(account.uid, id);
-            let query =
-                [("key", ""), ("uid", uid), ("key-type", "s3"), ("access-key", id), ("secret-key", &secret)];
             self.change(Method::PUT, USER, &query).await?;
         }
         Ok(())

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rempart_api::Timestamp;
 use rempart_api::object_storage::{Bucket, CreateBucket};
-use rempart_model::gateway_user;
+use rempart_model::{gateway_tenant, gateway_user};
 use reqwest::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -86,6 +86,22 @@ impl ObjectGateway {
         Ok(buckets)
     }
 
+    /// Returns one bucket of an account, if that has it.
+    pub(crate) async fn bucket(
+        &self,
+        account: Uuid,
+        name: &str,
+    ) -> Result<Option<GatewayBucket>, GatewayError> {
+        // The gateway would take what follows a separator for the ID of a bucket's instance.
+        if name.is_empty() || name.contains(['/', ':']) {
+            return Ok(None);
+        }
+        let full_name = format!("{}/{name}", gateway_tenant(account));
+        let found = self.read::<GatewayBucket>(BUCKET, &[("bucket", &full_name)]).await;
+        let bucket = unless("NoSuchBucket", found)?;
+        Ok(bucket.filter(|bucket| bucket.owner == gateway_user(account) && bucket.bucket == name))
+    }
+
     async fn list_buckets<T: DeserializeOwned>(
         &self,
         uid: &str,
@@ -122,7 +138,7 @@ impl ObjectGateway {
         Ok(unless("BucketNotEmpty", unless("NoSuchBucket", deleted))?.is_some())
     }
 
-    async fn has_object_lock(&self, bucket: &GatewayBucket) -> Result<bool, GatewayError> {
+    pub(crate) async fn has_object_lock(&self, bucket: &GatewayBucket) -> Result<bool, GatewayError> {
         const PATH: &str = "/admin/metadata/bucket.instance";
         let key = format!("{}:{}", bucket.full_name(), bucket.id);
         let instance: serde_json::Value = self.read(PATH, &[("key", &key)]).await?;
@@ -154,19 +170,23 @@ impl ObjectGateway {
         for bucket in buckets {
             // The counters can be wrong, so only the gateway decides whether a bucket with object lock is empty.
             if !self.has_object_lock(bucket).await? {
-                unlocked.push(bucket.full_name());
+                unlocked.push(bucket);
             } else if !self.delete_if_empty(bucket).await? {
                 return Ok(Some(bucket.bucket.clone()));
             }
         }
-        for name in &unlocked {
-            let query = [("bucket", name.as_str()), ("purge-objects", "true")];
-            let request = SignedRequest {
-                timeout: PURGE_TIMEOUT,
-                ..self.admin_request(Method::DELETE, BUCKET, &query)
-            };
-            unless("NoSuchBucket", self.send_to_admin(&request).await)?;
+        for bucket in unlocked {
+            self.delete_with_objects(bucket).await?;
         }
         Ok(None)
+    }
+
+    /// Deletes a bucket with its objects, their versions and unfinished uploads. The caller must have checked that it has no object lock.
+    pub(crate) async fn delete_with_objects(&self, bucket: &GatewayBucket) -> Result<(), GatewayError> {
+        let name = bucket.full_name();
+        let query = [("bucket", name.as_str()), ("purge-objects", "true")];
+        let request =
+            SignedRequest { timeout: PURGE_TIMEOUT, ..self.admin_request(Method::DELETE, BUCKET, &query) };
+        unless("NoSuchBucket", self.send_to_admin(&request).await).map(drop)
     }
 }

@@ -183,7 +183,7 @@ impl Service {
     /// A refusal by the model, a missing permission, or a fault that indicates whether a retry helps.
     pub async fn call(&self, mut request: Request) -> Result<Reply, ServiceError> {
         self.check_outage()?;
-        self.check_account_deletion(&request).await?;
+        self.check_with_gateway(&request).await?;
         let deadline = Instant::now() + CALL_TIMEOUT;
         if !request.call.is_write() {
             self.catch_up(deadline).await?;

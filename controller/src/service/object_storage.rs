@@ -1,23 +1,20 @@
 //! The calls on S3 accounts that involve a secret key, or that ask the object gateway. Any controller answers them.
 
+mod buckets;
 mod client_settings;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use rempart_api::object_storage::{BucketList, ClientSettings, CreateBucket, is_bucket_name};
+use rempart_api::object_storage::{ClientSettings, CreateAccessKey, is_bucket_name};
 use rempart_api::workflow::Workflow;
 use rempart_api::{Kind, Urn};
-use rempart_model::{
-    AuditCommand, BucketCall, ClusterVersion, FieldError, Object, Refusal, RefusalClass, State, VerbSet,
-    message,
-};
+use rempart_model::{FieldError, Object, Refusal, RefusalClass, State, VerbSet, message};
 use tokio::time::timeout;
-use uuid::Uuid;
 
 use super::authorise::check_not_suspended;
 use super::{Call, Caller, Fault, Request, Service, ServiceError};
-use crate::object_gateway::{GatewayBucket, GatewayError, ObjectGateway};
+use crate::object_gateway::GatewayError;
 use client_settings::S3Connection;
 
 /// The time for which a deletion waits for the gateway, before it relies on the last report.
@@ -45,16 +42,50 @@ impl Service {
         may_change.then(|| self.inner.sealer.s3_secret_key(object.uid, key))
     }
 
+    /// Refuses those requests on an account that contradict what only the gateway knows.
+    pub(super) async fn check_with_gateway(&self, request: &Request) -> Result<(), ServiceError> {
+        match &request.call {
+            Call::Delete { urn, .. } if urn.kind() == Kind::ObjectStorageAccount => {
+                self.check_account_deletion(request, urn, false).await
+            }
+            Call::Workflow { urn, workflow: Workflow::PurgeAccount(_), .. } => {
+                self.check_account_deletion(request, urn, true).await
+            }
+            Call::Workflow { urn, workflow: Workflow::CreateAccessKey(key), .. } => {
+                self.check_bucket_of_key(&request.caller, urn, key).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses a key for a bucket that does not exist. The key could not create it, so its name is probably misspelt.
+    async fn check_bucket_of_key(
+        &self,
+        caller: &Caller,
+        urn: &Urn,
+        key: &CreateAccessKey,
+    ) -> Result<(), ServiceError> {
+        // The model reports an invalid name, a missing account and a missing permission.
+        let Some(bucket) = key.bucket.as_ref().filter(|bucket| is_bucket_name(bucket)) else { return Ok(()) };
+        let Ok((state, account)) = self.account(caller, urn, VerbSet::PUT).await else { return Ok(()) };
+        if Box::pin(self.inner.gateways.get(&state)?.bucket(account.uid, bucket)).await?.is_some() {
+            return Ok(());
+        }
+        let why =
+            message!("s3.key-bucket-missing", "is not a bucket of this account; create the bucket first");
+        Err(Refusal::invalid(vec![FieldError::new("/bucket", why)]).into())
+    }
+
     /// Refuses to delete an account that has buckets, or to purge one with locked objects.
     ///
     /// The leader checks both again before it deletes anything. This check is for the caller: a deletion cannot be taken back, and
     /// the last report may be a minute old.
-    pub(super) async fn check_account_deletion(&self, request: &Request) -> Result<(), ServiceError> {
-        let (urn, purges) = match &request.call {
-            Call::Delete { urn, .. } if urn.kind() == Kind::ObjectStorageAccount => (urn, false),
-            Call::Workflow { urn, workflow: Workflow::PurgeAccount(_), .. } => (urn, true),
-            _ => return Ok(()),
-        };
+    async fn check_account_deletion(
+        &self,
+        request: &Request,
+        urn: &Urn,
+        purges: bool,
+    ) -> Result<(), ServiceError> {
         let state = self.state_for(&request.caller).await?;
         self.authorise(&state, request)?;
         let Some(account) = state.get(urn).filter(|account| purges || !account.is_deleting()) else {
@@ -98,128 +129,34 @@ impl Service {
         Ok((state, account))
     }
 
-    /// Like [`Service::account`], with the gateway and the account's buckets.
-    async fn account_buckets(
-        &self,
-        caller: &Caller,
-        urn: &Urn,
-        verbs: VerbSet,
-    ) -> Result<(Arc<Object>, Arc<ObjectGateway>, Vec<GatewayBucket>), ServiceError> {
-        let (state, account) = self.account(caller, urn, verbs).await?;
-        let gateway = self.inner.gateways.get(&state)?;
-        let buckets = Box::pin(gateway.buckets(account.uid)).await?;
-        Ok((account, gateway, buckets))
-    }
-
-    /// Records a change of a bucket before it is made, so that no failure can keep it out of the audit trail.
-    async fn audit_bucket(
-        &self,
-        request_id: Uuid,
-        caller: &Caller,
-        action: &str,
-        account: &Urn,
-        bucket: &str,
-    ) -> Result<(), ServiceError> {
-        tracing::info!(target: "audit", %request_id, %account, bucket, subject = caller.subject, action);
-        if self.inner.replica.state().core().version < ClusterVersion::WITH_AUDITED_BUCKETS {
-            return Ok(());
-        }
-        let (actor, action, bucket) = (caller.subject.clone(), action.to_owned(), bucket.to_owned());
-        self.record_audit(AuditCommand::Bucket(BucketCall {
-            request_id,
-            actor,
-            action,
-            account: account.clone(),
-            bucket,
-        }))
-        .await
-    }
-
-    pub(crate) async fn list_buckets(&self, caller: &Caller, urn: &Urn) -> Result<BucketList, ServiceError> {
-        let (_, _, buckets) = self.account_buckets(caller, urn, VerbSet::GET).await?;
-        let list = BucketList { items: buckets.iter().map(GatewayBucket::summary).collect() };
-        Ok(list)
-    }
-
-    pub(crate) async fn create_bucket(
-        &self,
-        request_id: Uuid,
-        caller: &Caller,
-        urn: &Urn,
-        bucket: &CreateBucket,
-    ) -> Result<(), ServiceError> {
-        let (account, gateway, buckets) = self.account_buckets(caller, urn, VerbSet::PUT).await?;
-        let name = &bucket.name;
-        let invalid = || {
-            let why = message!(
-                "s3.invalid-bucket-name",
-                "must have 3 to 63 lower-case letters, digits, hyphens and dots, begin and end with a letter or digit, and not be an \
-                 IP address or a reserved name"
-            );
-            Refusal::invalid(vec![FieldError::new("/name", why)])
-        };
-        if !is_bucket_name(name) {
-            return Err(invalid().into());
-        }
-        // The gateway would report success, and leave the bucket without the requested object lock.
-        if buckets.iter().any(|existing| existing.summary().name == *name) {
-            let why =
-                message!("s3.bucket-exists", "the account already has a bucket {name}; choose another name");
-            return Err(Refusal::conflict(why).into());
-        }
-        let key =
-            account.account_detail().and_then(|detail| detail.current_key()).ok_or_else(|| no_key(urn))?;
-        self.audit_bucket(request_id, caller, "create-bucket", urn, name).await?;
-        Box::pin(gateway.create_bucket(account.uid, key, bucket)).await.map_err(|error| match error.code() {
-            "InvalidBucketName" | "MethodNotAllowed" => invalid().into(),
-            "TooManyBuckets" => Refusal::conflict(message!(
-                "s3.too-many-buckets",
-                "the account has reached its limit of buckets; delete one, or raise the limit (rempart s3 set --max-buckets)"
-            ))
-            .into(),
-            _ => error.into(),
-        })
-    }
-
-    /// Deletes an empty bucket. That needs no permission to delete resources, because the caller could also use the account's key.
-    pub(crate) async fn delete_bucket(
-        &self,
-        request_id: Uuid,
-        caller: &Caller,
-        urn: &Urn,
-        name: &str,
-    ) -> Result<(), ServiceError> {
-        let (_, gateway, buckets) = self.account_buckets(caller, urn, VerbSet::PUT).await?;
-        let Some(bucket) = buckets.iter().find(|bucket| bucket.summary().name == name) else {
-            let why = message!("s3.no-such-bucket", "{urn} has no bucket of that name");
-            return Err(Refusal::new(RefusalClass::NotFound, why).into());
-        };
-        // The gateway would also delete a bucket that has only the parts of unfinished uploads.
-        if bucket.summary().objects == 0 {
-            self.audit_bucket(request_id, caller, "delete-bucket", urn, name).await?;
-            if Box::pin(gateway.delete_if_empty(bucket)).await? {
-                return Ok(());
-            }
-        }
-        let why = message!(
-            "s3.bucket-not-empty",
-            "bucket {name} is not empty; delete its objects, their old versions and any unfinished uploads with an S3 client first"
-        );
-        Err(Refusal::conflict(why).into())
-    }
-
-    /// Returns the settings of S3 clients. They expect the gateway's private authority, if it has one, in `ca_file`.
+    /// Returns the settings of S3 clients, with the key of this name or ID, or else the newest main key. They expect the gateway's
+    /// private authority, if it has one, in `ca_file`.
     pub(crate) async fn client_settings(
         &self,
         caller: &Caller,
         urn: &Urn,
+        key: Option<&str>,
         ca_file: Option<&str>,
     ) -> Result<ClientSettings, ServiceError> {
         let (state, account) = self.account(caller, urn, VerbSet::PUT).await?;
         let (_, gateway) = state.object_gateway().ok_or(GatewayError::NotConnected)?;
-        let access_key =
-            account.account_detail().and_then(|detail| detail.current_key()).ok_or_else(|| no_key(urn))?;
-        let secret_key = &self.inner.sealer.s3_secret_key(account.uid, access_key);
-        S3Connection { gateway, name: urn.name(), access_key, secret_key }.settings(ca_file)
+        let detail = account.account_detail().ok_or_else(|| no_key(urn))?;
+        let wanted = key.or(detail.current_key()).ok_or_else(|| no_key(urn))?;
+        let Some(key) = detail.keys.iter().find(|key| key.is_named(wanted)) else {
+            let why = message!(
+                "s3.no-such-key",
+                "{urn} has no key of that name or ID; list them with rempart s3 keys"
+            );
+            return Err(Refusal::new(RefusalClass::NotFound, why).into());
+        };
+        if !key.active {
+            let why = message!("s3.key-pending", "the key is not active yet; try again in a moment");
+            return Err(Refusal::conflict(why).into());
+        }
+        // The profiles and remotes of an account's keys can be in one file.
+        let suffix = key.limits.as_ref().map(|limits| format!("-{}", limits.name)).unwrap_or_default();
+        let name = &format!("{}{suffix}", urn.name());
+        let secret_key = &self.inner.sealer.s3_secret_key(account.uid, &key.access_key);
+        S3Connection { gateway, name, access_key: &key.access_key, secret_key }.settings(ca_file)
     }
 }

@@ -169,7 +169,9 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ("seca.objectstorage", true, "accounts", "") | ("rempart.workflow", true, "accounts", "/purge") => {
             AccessClass::WorkspaceResource
         }
-        ("rempart.objectstorage", true, "accounts", "{account}/buckets") if operation.method == "get" => {
+        ("rempart.objectstorage", true, "accounts", "{account}/buckets" | "{account}/buckets/{bucket}")
+            if operation.method == "get" =>
+        {
             AccessClass::WorkspaceResource
         }
         (
@@ -178,9 +180,12 @@ fn class(operation: &Operation) -> Option<AccessClass> {
             "accounts",
             "{account}/buckets" | "{account}/buckets/{bucket}" | "{account}/client-settings",
         )
-        | ("rempart.workflow", true, "accounts", "/rotate-access-key" | "/revoke-access-key") => {
-            AccessClass::Power
-        }
+        | (
+            "rempart.workflow",
+            true,
+            "accounts",
+            "/rotate-access-key" | "/create-access-key" | "/revoke-access-key",
+        ) => AccessClass::Power,
         ("rempart.inference", true, "model-endpoints", "") => AccessClass::WorkspaceResource,
         ("rempart.workflow", false, "workspaces", "/delete") => AccessClass::Workspace,
         (

@@ -23,6 +23,8 @@ const ENTRIES: { [K in Kind]: KindEntry<K> } = {
       en: {
         "rotate-access-key": ["rotated the key of", "rotate the key of"],
         "revoke-access-key": ["revoked an access key of", "revoke an access key of"],
+        "create-access-key": ["created a limited key for", "create a limited key for"],
+        "purge-bucket": ["purged a bucket of", "purge a bucket of"],
         "create-bucket": ["created a bucket in", "create a bucket in"],
         "delete-bucket": ["deleted a bucket of", "delete a bucket of"],
         purge: ["purged", "purge"],
@@ -30,6 +32,8 @@ const ENTRIES: { [K in Kind]: KindEntry<K> } = {
       fr: {
         "rotate-access-key": ["renouvelé la clé de", "renouveler la clé de"],
         "revoke-access-key": ["révoqué une clé d’accès de", "révoquer une clé d’accès de"],
+        "create-access-key": ["créé une clé restreinte pour", "créer une clé restreinte pour"],
+        "purge-bucket": ["purgé un bucket de", "purger un bucket de"],
         "create-bucket": ["créé un bucket dans", "créer un bucket dans"],
         "delete-bucket": ["supprimé un bucket de", "supprimer un bucket de"],
         purge: ["purgé", "purger"],

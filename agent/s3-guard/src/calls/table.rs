@@ -86,6 +86,7 @@ pub(crate) const COMPLETE_UPLOAD: &str = "CompleteMultipartUpload";
 pub(crate) const COPY_PART: &str = "UploadPartCopy";
 pub(crate) const GET_LIFECYCLE: &str = "GetBucketLifecycleConfiguration";
 pub(crate) const PUT_LIFECYCLE: &str = "PutBucketLifecycleConfiguration";
+pub(crate) const PUT_LEGAL_HOLD: &str = "PutObjectLegalHold";
 pub(crate) const COPY_OBJECT: &str = "CopyObject";
 
 /// A request is the first call that has its level, method and selector.
@@ -167,7 +168,7 @@ pub(super) static CALLS: &[Call] = &[
         .headers(&[GRANTS])
         .content(Document(ACL)),
     Call::new("GetObjectLegalHold", Key, "GET", "legal-hold").parameters(VERSION),
-    Call::new("PutObjectLegalHold", Key, "PUT", "legal-hold")
+    Call::new(PUT_LEGAL_HOLD, Key, "PUT", "legal-hold")
         .parameters(VERSION)
         .content(Document(&["LegalHold", "Status"])),
     Call::new("GetObjectRetention", Key, "GET", "retention").parameters(VERSION),

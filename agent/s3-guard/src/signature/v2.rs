@@ -58,9 +58,13 @@ impl Signature {
         let start =
             format!("{}\n{}\n{}\n{date}\n", head.method, header("content-md5"), header("content-type"));
         let text = [start.into_bytes(), amz_headers(head, query), resource(full_path, query).into_bytes()];
-        let key = hmac::Key::new(HMAC_SHA1_FOR_LEGACY_USE_ONLY, credential.secret_key.as_bytes());
-        check_signature(&STANDARD.encode(hmac::sign(&key, &text.concat())), &self.value)
+        check_signature(&sign_text(&credential.secret_key, &text.concat()), &self.value)
     }
+}
+
+/// Returns the signature of a request's text, or of a form's policy.
+pub(crate) fn sign_text(secret: &str, text: &[u8]) -> String {
+    STANDARD.encode(hmac::sign(&hmac::Key::new(HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes()), text))
 }
 
 fn check_date(text: &str, now: OffsetDateTime) -> Result<()> {

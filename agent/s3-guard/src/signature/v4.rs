@@ -97,7 +97,7 @@ impl Signature {
         let path = encode_path(&decode(head.uri.path())?);
         let query = encode_query(query.iter().filter(|(name, _)| *name != "X-Amz-Signature"));
         let hash = hash_request(&head.method, &path, &query, &head.headers, &signed, &self.payload_hash);
-        let signer = Signer::new(credential, &self.time, &self.region, self.service);
+        let signer = Signer::new(&credential.secret_key, &self.time, &self.region, self.service);
         check_signature(&signer.sign(ALGORITHM, &hash), &self.value)?;
         Ok(ChunkSigner { signer, previous: self.value.clone() })
     }
@@ -141,7 +141,7 @@ pub(crate) fn sign(
     let mut signed: Vec<&str> = headers.keys().map(HeaderName::as_str).filter(is_signed).collect();
     signed.sort_unstable();
     // The gateway accepts any region in a signature.
-    let signer = Signer::new(credential, &time, "us-east-1", S3);
+    let signer = Signer::new(&credential.gateway_secret, &time, "us-east-1", S3);
     let authorization = format!(
         "{ALGORITHM} Credential={}/{}, SignedHeaders={}, Signature={}",
         credential.access_key,
@@ -151,6 +151,14 @@ pub(crate) fn sign(
     );
     headers.insert(header::AUTHORIZATION, header_value(&authorization)?);
     Ok(())
+}
+
+/// Returns the signature of a form's policy, for its field `x-amz-credential`.
+pub(crate) fn sign_policy(secret: &str, credential: &str, policy: &[u8]) -> String {
+    let mut scope = credential.rsplit('/').skip(2);
+    let region = scope.next().unwrap_or_default();
+    let date = scope.next().unwrap_or_default();
+    hex::encode(hmac::sign(&Signer::new(secret, date, region, S3).key, policy))
 }
 
 /// Returns the hash of the canonical request.
@@ -183,9 +191,9 @@ struct Signer {
 }
 
 impl Signer {
-    fn new(credential: &Credential, time: &str, region: &str, service: &str) -> Signer {
+    fn new(secret: &str, time: &str, region: &str, service: &str) -> Signer {
         let scope = [time.split('T').next().unwrap_or_default(), region, service, "aws4_request"];
-        let mut key = hmac::Key::new(HMAC_SHA256, format!("AWS4{}", credential.secret_key).as_bytes());
+        let mut key = hmac::Key::new(HMAC_SHA256, format!("AWS4{secret}").as_bytes());
         for part in scope {
             key = hmac::Key::new(HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref());
         }

@@ -68,7 +68,7 @@ impl Tx {
             BatchStep::Checkpoint { urn, checkpoint } => self.checkpoint_upload(urn, checkpoint),
             BatchStep::ConfirmAddress(urn) => self.confirm_address(urn),
             BatchStep::SendTest(urn) => self.send_test(urn),
-            BatchStep::AddAccessKey { urn, key } => self.add_access_key(urn, key),
+            BatchStep::AddAccessKey { urn, key, limits } => self.add_access_key(urn, key, limits.as_ref()),
             BatchStep::RevokeAccessKey { urn, key } => self.revoke_access_key(urn, key),
             BatchStep::Purge(urn) => self.purge_account(urn),
             BatchStep::RevertEndpoint { urn, reason } => self.revert_endpoint(urn, reason),

@@ -6,8 +6,9 @@
 mod accounts;
 mod desired;
 mod gateway;
+mod keys;
+mod purge;
 mod reports;
-mod workflows;
 
 pub use desired::{DesiredAccount, Removal, gateway_tenant, gateway_user, is_gateway_user};
 pub use gateway::check_separate_ceph;

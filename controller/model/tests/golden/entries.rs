@@ -448,6 +448,7 @@ fn samples() -> Vec<Envelope> {
             version: Some(ClusterVersion(7)),
         })])
         .chain([crate::audit::bucket()])
+        .chain(crate::object_storage::limited_keys())
         .map(envelope)
         .collect()
 }

@@ -1,5 +1,6 @@
 //! Samples of the object gateway, of S3 accounts, and of their commands.
 
+use rempart_api::object_storage::KeyLimits;
 use rempart_api::{Kind, Urn};
 use rempart_model::{
     BatchCommand, BatchOrigin, BatchStep, Command, Detail, GatewayReport, Object, ObjectStorageCommand,
@@ -45,7 +46,7 @@ pub(crate) fn commands() -> impl Iterator<Item = Command> {
         Command::ObjectStorage(Box::new(ObjectStorageCommand { uid: uuid(5), resource_version: 2, event }))
     });
     let steps = vec![
-        BatchStep::AddAccessKey { urn: account().0, key: "RK2".into() },
+        BatchStep::AddAccessKey { urn: account().0, key: "RK2".into(), limits: None },
         BatchStep::RevokeAccessKey { urn: account().0, key: "RK1".into() },
         BatchStep::Purge(account().0),
     ];
@@ -56,6 +57,31 @@ pub(crate) fn commands() -> impl Iterator<Item = Command> {
     reports.chain(puts.map(|(urn, spec)| Command::Put(Box::new(put(urn, spec))))).chain([Command::Batch(
         Box::new(BatchCommand { origin: BatchOrigin::Client, expected: Vec::new(), steps }),
     )])
+}
+
+pub(crate) fn limited_keys() -> [Command; 2] {
+    let limits = KeyLimits { name: "app".into(), read_only: true, bucket: Some("photos".into()) };
+    let step = BatchStep::AddAccessKey { urn: account().0, key: "RK3".into(), limits: Some(limits.clone()) };
+    let event = ObjectStorageEvent::LimitedKeysFound {
+        keys: vec!["RK3".into()],
+        limits: [("RK3".into(), limits)].into(),
+    };
+    [
+        Command::Batch(Box::new(BatchCommand {
+            origin: BatchOrigin::Client,
+            expected: Vec::new(),
+            steps: vec![step],
+        })),
+        Command::ObjectStorage(Box::new(ObjectStorageCommand { uid: uuid(5), resource_version: 2, event })),
+    ]
+}
+
+pub(crate) fn row_with_a_limited_key(objects: &[Object]) -> Object {
+    let limits = json!({ "name": "app", "readOnly": true, "bucket": "photos" });
+    let detail =
+        json!({ "keys": [{ "accessKey": "RK3", "createdAt": time(0), "active": true, "limits": limits }] });
+    let [_, account] = rows(objects);
+    Object { detail: Detail::Account(from_value(detail).unwrap()), ..account }
 }
 
 pub(crate) fn rows(objects: &[Object]) -> [Object; 2] {

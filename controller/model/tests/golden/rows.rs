@@ -508,6 +508,7 @@ fn objects() -> Vec<Object> {
     objects.push(crate::notifications::row(&objects));
     objects.extend(crate::object_storage::rows(&objects));
     objects.push(crate::grants::tenant(&objects));
+    objects.push(crate::object_storage::row_with_a_limited_key(&objects));
     objects
 }
 

@@ -30,15 +30,29 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
         json!({ "parameters": account, "get": get, "post": post }),
     );
 
-    let delete = operation("deleteS3Bucket", "Delete an empty bucket", ("204", "The bucket is gone", None));
+    let get = operation("getS3Bucket", "Get a bucket", ("200", "The bucket", Some("Bucket")));
+    let mut delete = operation("deleteS3Bucket", "Delete a bucket", ("204", "The bucket is gone", None));
+    delete["responses"]["202"] =
+        json!({ "description": "The purge is not finished. Repeat the request until it returns 204 or 404" });
+    let description = "Also deletes the objects, with their versions. Without it, the bucket must be empty";
+    delete["parameters"] = json!([query_parameter("purge", json!({ "type": "boolean" }), description)]);
     let parameters = [&account[..], &[path_parameter("bucket", 63)]].concat();
-    paths.insert(object_storage::BUCKET.to_owned(), json!({ "parameters": parameters, "delete": delete }));
+    paths.insert(
+        object_storage::BUCKET.to_owned(),
+        json!({ "parameters": parameters, "get": get, "delete": delete }),
+    );
 
     let summary = "Get the settings of S3 clients, with the account's secret key";
     let mut get = operation("getS3ClientSettings", summary, ("200", "The settings", Some("ClientSettings")));
     let description =
         "The file in which the client will find a private certificate authority; `s3-ca.pem` by default";
-    get["parameters"] =
-        json!([query_parameter("caFile", json!({ "type": "string", "maxLength": 1024 }), description)]);
+    get["parameters"] = json!([
+        query_parameter(
+            "key",
+            json!({ "type": "string" }),
+            "The name or ID of a key; by default, the newest main key"
+        ),
+        query_parameter("caFile", json!({ "type": "string", "maxLength": 1024 }), description),
+    ]);
     paths.insert(object_storage::CLIENT_SETTINGS.to_owned(), json!({ "parameters": account, "get": get }));
 }

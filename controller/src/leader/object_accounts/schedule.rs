@@ -143,6 +143,7 @@ mod tests {
             display_name: String::new(),
             max_bytes: 1,
             max_buckets: 1,
+            key_limits: BTreeMap::new(),
             keys: None,
             is_suspended: false,
             removal: None,

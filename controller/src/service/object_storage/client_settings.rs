@@ -31,6 +31,8 @@ impl S3Connection<'_> {
         let if_private = |line: String| gateway.ca_certificate.as_ref().map(|_| line).unwrap_or_default();
 
         let mut settings = ClientSettings {
+            access_key: (*access_key).to_owned(),
+            secret_key: (*secret_key).to_owned(),
             ca_certificate: gateway
                 .ca_certificate
                 .as_deref()

@@ -7,6 +7,7 @@ import { Button, ErrorNotice } from "../../components/button";
 import { CopyButton } from "../../components/commands";
 import { useTask } from "../../components/dialog";
 import { download } from "../../components/download";
+import { Select } from "../../components/field";
 import { Section } from "../../components/section";
 import { accountPath, t } from "./account";
 
@@ -44,17 +45,24 @@ function ClientTabs({ settings }: { settings: ClientSettings }) {
   );
 }
 
-export function ClientSettingsPanel({ view }: { view: ObjectStorageAccount }) {
-  const [settings, setSettings] = useState<ClientSettings>();
+export function ClientSettingsPanel({ view: { status }, view }: { view: ObjectStorageAccount }) {
+  const active = status.keys?.filter((key) => key.active && (key.limits || key.accessKey === status.accessKey)) ?? [];
+  const [loaded, setLoaded] = useState<ClientSettings>();
   const { busy, problem, run } = useTask();
-  const load = async () => setSettings(await get<ClientSettings>(accountPath(view, "client-settings")));
+  const load = (key: string) =>
+    void run(async () => setLoaded(await get<ClientSettings>(`${accountPath(view, "client-settings")}?key=${encodeURIComponent(key)}`)));
+  // The settings of a key that has been revoked since are not shown.
+  const settings = active.some(({ accessKey }) => accessKey === loaded?.accessKey) ? loaded : undefined;
+  const first = status.accessKey ?? active[0]?.accessKey;
   const toggle = (
-    <Button busy={busy} disabledReason={!view.status.accessKey && t.noActiveKey} onClick={() => (settings ? setSettings(undefined) : void run(load))}>
+    <Button busy={busy} disabledReason={!first && t.noActiveKey} onClick={() => (settings || !first ? setLoaded(undefined) : load(first))}>
       {settings ? t.hideSettings : t.showSettings}
     </Button>
   );
+  const options = active.map(({ accessKey, limits }) => [accessKey, limits?.name ?? t.mainKey] as const);
   return (
     <Section title={t.clientSettings} action={toggle}>
+      {settings && options.length > 1 && <Select label={t.accessKey} value={settings.accessKey} onValue={load} options={options} />}
       {settings ? <ClientTabs settings={settings} /> : <p>{t.settingsHint}</p>}
       <ErrorNotice>{problem}</ErrorNotice>
     </Section>

@@ -1,10 +1,12 @@
 // The access keys of an S3 account, without their secrets.
 
+import { useState } from "preact/hooks";
 import { writePermission } from "../../api/dry-run";
-import type { AccessKey, ObjectStorageAccount } from "../../api/resource";
+import type { AccessKey, Bucket, ObjectStorageAccount } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { RequestButton } from "../../components/action-buttons";
 import { actionsColumn } from "../../components/columns";
+import { Checkbox, NameField, Select, bindingsOf } from "../../components/field";
 import { Table, type Column } from "../../components/listing";
 import { Section } from "../../components/section";
 import { Badge } from "../../components/state";
@@ -13,12 +15,36 @@ import { accountCommand, t, type SectionProps } from "./account";
 
 const MAX_KEYS = 2;
 
-const RevokeKey = ({ view, accessKey }: { view: ObjectStorageAccount; accessKey: string }) => (
+/** A new key is read-only until the user allows more. */
+const BLANK = { name: "", bucket: "", mayWrite: false };
+
+function CreateKey({ view, buckets = [] }: { view: ObjectStorageAccount; buckets: Bucket[] | undefined }) {
+  const [form, setForm] = useState(BLANK);
+  const { bind, tick } = bindingsOf(form, setForm);
+  const [name, bucket, readOnly] = [form.name || "website", form.bucket, !form.mayWrite];
+  return (
+    <RequestButton
+      label={t.createKey}
+      confirm={t.create}
+      requires={writePermission(view.metadata.ref)}
+      request={workflowRequest(view.metadata.ref, "create-access-key", { name, ...(bucket && { bucket }), ...(readOnly && { readOnly }) })}
+      rempart={accountCommand(view, "create-key", name, bucket && `--bucket=${bucket}`, readOnly && "--read-only")}
+      onOpen={() => setForm(BLANK)}
+    >
+      <p>{t.createKeyHint}</p>
+      <NameField {...bind("name")} placeholder="website" maxLength={64} />
+      <Select {...bind("bucket")} label={t.bucket} empty={t.allBuckets} options={buckets.map(({ name }) => name)} />
+      <Checkbox {...tick("mayWrite")} label={t.mayWrite} />
+    </RequestButton>
+  );
+}
+
+const RevokeKey = ({ view, revoked: { accessKey, limits } }: { view: ObjectStorageAccount; revoked: AccessKey }) => (
   <RequestButton
     label={t.revoke}
     kind="quiet"
     danger
-    title={t.revokeTitle(accessKey)}
+    title={t.revokeTitle(limits?.name ?? accessKey)}
     requires={writePermission(view.metadata.ref)}
     request={workflowRequest(view.metadata.ref, "revoke-access-key", { accessKey })}
     rempart={accountCommand(view, "revoke-key", accessKey)}
@@ -28,29 +54,36 @@ const RevokeKey = ({ view, accessKey }: { view: ObjectStorageAccount; accessKey:
   </RequestButton>
 );
 
-export function AccessKeys({ view, mayChange }: SectionProps) {
+export function AccessKeys({ view, mayChange, buckets }: SectionProps & { buckets: Bucket[] | undefined }) {
   const { metadata: { ref }, status: { keys = [] } } = view;
+  const mainKeys = keys.filter(({ limits }) => !limits);
   const columns: Column<AccessKey>[] = [
-    { title: t.accessKey, cell: ({ accessKey }) => <code>{accessKey}</code> },
+    { title: t.name, cell: ({ limits }) => limits?.name ?? t.mainKey },
+    { title: t.accessKey, wide: true, cell: ({ accessKey }) => <code>{accessKey}</code> },
+    { title: t.keyAccess, cell: ({ limits }) => t.keyAccesses[!limits ? "full" : limits.readOnly ? "read" : "write"] },
+    { title: t.bucket, cell: ({ limits }) => limits?.bucket ?? t.allBuckets },
     { title: t.state, cell: ({ active }) => <Badge tone={active ? "good" : "busy"}>{t.keyStates[active ? "active" : "pending"]}</Badge> },
-    { title: t.created, number: true, cell: ({ createdAt }) => <RelativeTime at={createdAt} /> },
-    ...(mayChange ? [actionsColumn<AccessKey>(({ accessKey }) => <RevokeKey view={view} accessKey={accessKey} />)] : []),
+    { title: t.created, wide: true, number: true, cell: ({ createdAt }) => <RelativeTime at={createdAt} /> },
+    ...(mayChange ? [actionsColumn<AccessKey>((key) => <RevokeKey view={view} revoked={key} />)] : []),
   ];
-  const rotate = (
-    <RequestButton
-      label={t.rotateKey}
-      requires={writePermission(ref)}
-      blocked={keys.length >= MAX_KEYS && t.tooManyKeys}
-      request={workflowRequest(ref, "rotate-access-key", {})}
-      rempart={accountCommand(view, "rotate-key")}
-    >
-      <p>
-        {t.rotateHint} {keys.length > 0 && t.rotateNext}
-      </p>
-    </RequestButton>
+  const actions = (
+    <div class="row">
+      <CreateKey view={view} buckets={buckets} />
+      <RequestButton
+        label={t.rotateKey}
+        requires={writePermission(ref)}
+        blocked={mainKeys.length >= MAX_KEYS && t.tooManyKeys}
+        request={workflowRequest(ref, "rotate-access-key", {})}
+        rempart={accountCommand(view, "rotate-key")}
+      >
+        <p>
+          {t.rotateHint} {mainKeys.length > 0 && t.rotateNext}
+        </p>
+      </RequestButton>
+    </div>
   );
   return (
-    <Section title={t.accessKeys} action={mayChange && rotate}>
+    <Section title={t.accessKeys} action={mayChange && actions}>
       <Table caption={t.accessKeys} rows={keys} keyOf={({ accessKey }) => accessKey} columns={columns} empty={t.noKeys} />
     </Section>
   );

@@ -45,7 +45,7 @@ pub struct BucketCall {
     pub request_id: Uuid,
     /// The caller.
     pub actor: String,
-    /// `create-bucket` or `delete-bucket`.
+    /// `create-bucket`, `delete-bucket` or `purge-bucket`.
     pub action: String,
     /// The bucket's account.
     pub account: Urn,

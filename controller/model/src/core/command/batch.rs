@@ -121,6 +121,9 @@ pub enum BatchStep {
         urn: Urn,
         /// The ID of the key.
         key: String,
+        /// The name and limits of a limited key.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        limits: Option<rempart_api::object_storage::KeyLimits>,
     },
     /// Removes an access key from an object storage account.
     RevokeAccessKey {
@@ -167,6 +170,7 @@ impl BatchStep {
             BatchStep::Checkpoint { .. } => "checkpoint-upload",
             BatchStep::ConfirmAddress(_) => "confirm-address",
             BatchStep::SendTest(_) => "send-test",
+            BatchStep::AddAccessKey { limits: Some(_), .. } => "create-access-key",
             BatchStep::AddAccessKey { .. } => "rotate-access-key",
             BatchStep::RevokeAccessKey { .. } => "revoke-access-key",
             BatchStep::Purge(_) => "purge",

@@ -1,6 +1,8 @@
 //! The leader's reports on the object gateway and on its accounts.
 
-use rempart_api::object_storage::AccountUsage;
+use std::collections::BTreeMap;
+
+use rempart_api::object_storage::{AccountUsage, KeyLimits};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -28,6 +30,13 @@ pub enum ObjectStorageEvent {
     Applied(AccountUsage),
     /// The gateway has these keys for an account of a restored control plane.
     KeysFound(Vec<String>),
+    /// Like `KeysFound`, where some of the keys are limited ones.
+    LimitedKeysFound {
+        /// The IDs of all keys.
+        keys: Vec<String>,
+        /// The limits, by ID.
+        limits: BTreeMap<String, KeyLimits>,
+    },
     /// The account was not purged, because this bucket has object lock and objects.
     Locked(String),
     /// The gateway no longer has the account.

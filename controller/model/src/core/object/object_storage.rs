@@ -56,9 +56,9 @@ pub struct AccountDetail {
 }
 
 impl AccountDetail {
-    /// Returns the ID of the newest key that the gateway has.
+    /// Returns the ID of the newest main key that the gateway has.
     pub fn current_key(&self) -> Option<&str> {
-        self.keys.iter().rfind(|key| key.active).map(|key| key.access_key.as_str())
+        self.keys.iter().rfind(|key| key.active && key.limits.is_none()).map(|key| key.access_key.as_str())
     }
 }
 

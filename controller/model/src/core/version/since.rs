@@ -7,7 +7,7 @@ use rempart_api::tenancy::Quota;
 
 use super::ClusterVersion;
 use crate::core::command::{
-    AuditCommand, BatchStep, Command, FailoverStep, HostAction, HostCommand, ObjectReport,
+    AuditCommand, BatchStep, Command, FailoverStep, HostAction, HostCommand, ObjectReport, ObjectStorageEvent,
 };
 use crate::core::spec::Spec;
 
@@ -29,6 +29,9 @@ impl Command {
                     BatchStep::ConfirmAddress(_) | BatchStep::SendTest(_) => {
                         Some(ClusterVersion::WITH_NOTIFICATIONS)
                     }
+                    BatchStep::AddAccessKey { limits: Some(_), .. } => {
+                        Some(ClusterVersion::WITH_LIMITED_KEYS)
+                    }
                     BatchStep::AddAccessKey { .. }
                     | BatchStep::RevokeAccessKey { .. }
                     | BatchStep::Purge(_) => Some(ClusterVersion::WITH_OBJECT_STORAGE),
@@ -49,6 +52,11 @@ impl Command {
             Self::Member(_) => ClusterVersion::WITH_MEMBER_INVITATIONS,
             Self::Billing(_) => ClusterVersion::WITH_METERING,
             Self::Notification(_) => ClusterVersion::WITH_NOTIFICATIONS,
+            Self::ObjectStorage(command)
+                if matches!(command.event, ObjectStorageEvent::LimitedKeysFound { .. }) =>
+            {
+                ClusterVersion::WITH_LIMITED_KEYS
+            }
             Self::ObjectStorage(_) => ClusterVersion::WITH_OBJECT_STORAGE,
             Self::Audit(command) if matches!(**command, AuditCommand::Bucket(_)) => {
                 ClusterVersion::WITH_AUDITED_BUCKETS

@@ -4,10 +4,10 @@ use rempart_api::object_storage::{GatewayHealth, ObjectStorageAccountSpec};
 use rempart_api::tenancy::Countable;
 use rempart_api::{Kind, Phase, Urn};
 
-use super::desired::gateway_user;
-use super::workflows::{access_key_id, new_key};
+use super::desired::{gateway_user, quota_bytes};
+use super::keys::{access_key_id, new_key};
 use crate::core::explanation::{Explanation, FleetCauses};
-use crate::core::object::{Detail, Meters, Object};
+use crate::core::object::{AccountDetail, Detail, Meters, Object};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::{Admission, Admitted, Spec, SpecRules, StatusFields, check_range, without};
 use crate::core::state::State;
@@ -23,8 +23,27 @@ impl Object {
     pub(crate) fn nearly_full(&self) -> Option<String> {
         let Spec::ObjectStorageAccount(spec) = &self.spec else { return None };
         let bytes = self.account_detail()?.usage?.bytes;
-        let percent = bytes.saturating_mul(100) / (u64::from(spec.quota_gb) << 30);
+        let percent = bytes.saturating_mul(100) / quota_bytes(spec);
         (percent >= WARNING_PERCENT).then(|| format!("{percent} % / {} GB", spec.quota_gb))
+    }
+}
+
+impl Tx {
+    /// Changes an account for a request. That is also allowed during its deletion, because its keys work until that is complete.
+    pub(super) fn change_account(
+        &mut self,
+        urn: &Urn,
+        change: impl FnOnce(&mut AccountDetail) -> Result<(), Refusal>,
+    ) -> Result<(), Refusal> {
+        let mut object = (*self.expect(urn)?).clone();
+        let Detail::Account(detail) = &mut object.detail else { return Err(Refusal::not_found(urn)) };
+        change(detail)?;
+        object.count_request(self.now);
+        if object.status.state == Phase::Active {
+            object.status.enter(Phase::Updating, self.now);
+        }
+        self.write(object);
+        Ok(())
     }
 }
 
@@ -52,7 +71,7 @@ impl SpecRules for ObjectStorageAccountSpec {
             )));
         }
         if put.old.is_none() {
-            let key = new_key(access_key_id(object.uid), tx.now);
+            let key = new_key(access_key_id(object.uid), None, tx.now);
             if let Detail::Account(detail) = &mut object.detail {
                 detail.keys.push(key);
             }
@@ -137,7 +156,7 @@ impl SpecRules for ObjectStorageAccountSpec {
                 "NoAccessKey",
                 message!("s3.no-key", "The account has no access key. Rotate its key to get one."),
             )
-        } else if detail.usage?.bytes >= u64::from(self.quota_gb) << 30 {
+        } else if detail.usage?.bytes >= quota_bytes(self) {
             ("QuotaReached", message!("s3.full", "The account is full. Delete objects, or raise its quota."))
         } else {
             return None;

@@ -1,5 +1,8 @@
 //! The state that the object gateway should have for an account.
 
+use std::collections::BTreeMap;
+
+use rempart_api::object_storage::{KeyLimits, ObjectStorageAccountSpec};
 use uuid::Uuid;
 
 use crate::core::object::Object;
@@ -24,6 +27,10 @@ pub fn gateway_user(account: Uuid) -> String {
 pub fn is_gateway_user(user: &str) -> bool {
     let uid = user.strip_prefix(USER_PREFIX).and_then(|rest| rest.get(..32)?.parse().ok());
     uid.is_some_and(|uid| gateway_user(uid) == user)
+}
+
+pub(super) fn quota_bytes(spec: &ObjectStorageAccountSpec) -> u64 {
+    u64::from(spec.quota_gb) << 30
 }
 
 /// The way in which an account is to be removed.
@@ -52,6 +59,8 @@ pub struct DesiredAccount {
     pub max_buckets: u32,
     /// The IDs of the access keys; `None` if the gateway's keys must be reported first.
     pub keys: Option<Vec<String>>,
+    /// The limits of the limited keys, by ID.
+    pub key_limits: BTreeMap<String, KeyLimits>,
     /// Whether the gateway is to refuse all requests for the account's buckets.
     pub is_suspended: bool,
     /// Set while the account is being deleted.
@@ -70,10 +79,15 @@ impl State {
             resource_version: object.resource_version,
             tenant: urn.tenant().to_owned(),
             display_name: format!("{}/{}/{}", urn.tenant(), urn.workspace(), urn.name()),
-            max_bytes: u64::from(spec.quota_gb) << 30,
+            max_bytes: quota_bytes(spec),
             max_buckets: spec.max_buckets,
             keys: (!detail.adopts_keys)
                 .then(|| detail.keys.iter().map(|key| key.access_key.clone()).collect()),
+            key_limits: detail
+                .keys
+                .iter()
+                .filter_map(|key| Some((key.access_key.clone(), key.limits.clone()?)))
+                .collect(),
             // During a purge, nobody may lock an object between the check for locks and the deletion.
             is_suspended: self.is_suspended(urn.tenant()) || self.is_abandoned_account(urn) || detail.purges,
             removal: object.is_deleting().then_some(if detail.purges {

@@ -1,12 +1,14 @@
 //! Records the results of the leader's work at the object gateway.
 
-use rempart_api::Phase;
-use rempart_api::object_storage::MAX_KEYS;
+use std::collections::BTreeMap;
 
-use super::workflows::new_key;
+use rempart_api::object_storage::KeyLimits;
+use rempart_api::{Phase, Timestamp};
+
+use super::keys::{has_room_for, new_key};
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::{ObjectStorageCommand, ObjectStorageEvent};
-use crate::core::object::{Detail, Object};
+use crate::core::object::{AccountDetail, Detail, Object};
 use crate::core::refusal::Refusal;
 use crate::core::tx::Tx;
 
@@ -28,15 +30,12 @@ impl Tx {
                 }
             }
             (Detail::Account(detail), ObjectStorageEvent::KeysFound(found)) if detail.adopts_keys => {
-                // Keys that the backup lacks are newer than those that it has, so they come last.
-                detail.keys.retain(|key| found.contains(&key.access_key));
-                for id in found.iter().filter(|id| !detail.revoked.contains(id)) {
-                    if detail.keys.len() < MAX_KEYS && detail.keys.iter().all(|key| key.access_key != *id) {
-                        detail.keys.push(new_key(id.clone(), self.now));
-                    }
-                }
-                detail.keys.iter_mut().for_each(|key| key.active = true);
-                detail.adopts_keys = false;
+                adopt_keys(detail, found, &BTreeMap::new(), self.now);
+            }
+            (Detail::Account(detail), ObjectStorageEvent::LimitedKeysFound { keys, limits })
+                if detail.adopts_keys =>
+            {
+                adopt_keys(detail, keys, limits, self.now);
             }
             (Detail::Account(detail), ObjectStorageEvent::Locked(bucket)) if detail.purges => {
                 // The request ends here. If it stayed in force, it would delete objects that are written much later.
@@ -51,6 +50,25 @@ impl Tx {
         self.write(object);
         Ok(Answer::Done)
     }
+}
+
+/// Gives a restored account the keys that the gateway has.
+fn adopt_keys(
+    detail: &mut AccountDetail,
+    found: &[String],
+    limits: &BTreeMap<String, KeyLimits>,
+    now: Timestamp,
+) {
+    // Keys that the backup lacks are newer than those that it has, so they come last.
+    detail.keys.retain(|key| found.contains(&key.access_key));
+    for id in found.iter().filter(|id| !detail.revoked.contains(id)) {
+        let key = new_key(id.clone(), limits.get(id).cloned(), now);
+        if has_room_for(&detail.keys, &key) && detail.keys.iter().all(|known| known.access_key != *id) {
+            detail.keys.push(key);
+        }
+    }
+    detail.keys.iter_mut().for_each(|key| key.active = true);
+    detail.adopts_keys = false;
 }
 
 /// Discards a restored state's assumptions about an account: its keys may have changed since the backup, and its purge ended.

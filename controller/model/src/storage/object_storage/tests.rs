@@ -297,8 +297,53 @@ fn purge_spares_backups_whose_key_is_revoked_or_whose_bucket_is_newer_than_the_p
     assert!(world.apply(Command::Batch(Box::new(planned))).unwrap_err().detail.contains("holds the backups"));
     world.workflow(&s3_account(), "revoke-access-key", json!({ "accessKey": key })).unwrap();
     assert!(world.plan(&s3_account(), "purge", json!({})).unwrap_err().detail.contains("holds the backups"));
+    let check = |name| world.state.check_bucket_holds_no_backups(world.get(&s3_account()), name).is_ok();
+    assert_eq!(["backups", "back"].map(check), [false, true]);
     world.deleted(&bucket);
     world.workflow(&s3_account(), "purge", json!({})).unwrap();
+}
+
+#[test]
+fn limited_keys_have_names_and_never_become_the_main_key() {
+    let mut world = World::with_account();
+    let create = |world: &mut World, body: Value| world.workflow(&s3_account(), "create-access-key", body);
+    world.upgrade(7);
+    let main = world.status(&s3_account())["accessKey"].clone();
+    for (body, expected) in [
+        (json!({ "name": "a:b" }), "lower-case letters"),
+        (json!({ "name": "a", "bucket": "" }), "one bucket"),
+        (json!({ "name": "a", "bucket": "s3://photos" }), "one bucket"),
+    ] {
+        assert!(create(&mut world, body).unwrap_err().detail.contains(expected), "{expected}");
+    }
+    for number in 0..100 {
+        create(&mut world, json!({ "name": format!("app-{number}"), "readOnly": true })).unwrap();
+    }
+    assert!(
+        create(&mut world, json!({ "name": "app-7" }))
+            .unwrap_err()
+            .detail
+            .contains("already has a key app-7")
+    );
+    assert!(create(&mut world, json!({ "name": "more" })).unwrap_err().detail.contains("100 limited keys"));
+    world.account_event(holding(0, 0));
+    assert_eq!(world.status(&s3_account())["accessKey"], main);
+    world.rotate();
+    world.workflow(&s3_account(), "revoke-access-key", json!({ "accessKey": "app-7" })).unwrap();
+    let DesiredAccount { keys, key_limits, .. } = world.desired();
+    assert!(key_limits.len() == 99 && key_limits.values().all(|limits| limits.name != "app-7"));
+
+    // A key that is newer than the backup is adopted with its limits.
+    let backup = world.state.clone();
+    world.workflow(&s3_account(), "revoke-access-key", json!({ "accessKey": "app-8" })).unwrap();
+    create(&mut world, json!({ "name": "app-8", "bucket": "photos" })).unwrap();
+    let later = world.desired();
+    assert_ne!(later.keys, keys);
+    world.restore(&backup);
+    world.apply(Command::Resume(ResumeCommand { without: vec!["h1".into()] })).unwrap();
+    let (keys, limits) = (later.keys.clone().unwrap(), later.key_limits.clone());
+    world.account_event(ObjectStorageEvent::LimitedKeysFound { keys, limits });
+    assert_eq!((world.desired().keys, world.desired().key_limits), (later.keys, later.key_limits));
 }
 
 /// Interleaves requests, late reports, suspensions and restores.
