@@ -5,12 +5,14 @@
 //!                          ├─> dry_run, resize  dry runs of the plan on the server
 //!                          ├─> replacement      cascading replacements
 //!                          ├─> lifecycle        creates, updates, reads, deletes; waits
+//!                          ├─> account_parts    the buckets and keys of S3 accounts, which are not kinds
 //!                          └─> data, functions
 //! ```
 //!
 //! The provider depends on the API client and on nothing else in Rempart. It is a library so that tests can speak its protocol.
 
 pub mod account;
+pub mod account_parts;
 pub mod attachments;
 pub mod conflict;
 pub mod convert;

@@ -31,7 +31,7 @@ use crate::value::{Object, Value};
 use crate::{foreign_volumes, hosts, protection, rescue, restored, settings, ssh_keys};
 
 /// Default timeout of every wait; `timeouts` overrides it.
-const TIMEOUT: Duration = Duration::from_secs(20 * 60);
+pub const TIMEOUT: Duration = Duration::from_secs(20 * 60);
 
 /// Annotation that marks a resource as created by this provider, in case no state records it yet.
 pub const CREATED_BY: &str = "rempart.terraform/made-by";

@@ -1,5 +1,7 @@
 //! The provider's side of the plugin protocol: decodes Terraform's requests and dispatches them to the other modules.
 
+mod account_parts;
+
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
@@ -7,6 +9,7 @@ use rempart_api::Kind;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
+use crate::account_parts::AccountPart;
 use crate::diagnostics::error;
 use crate::dry_run::DryRunner;
 use crate::dynamic::Codec;
@@ -187,11 +190,12 @@ impl Provider {
 impl Protocol for Provider {
     async fn get_metadata(&self, _: Request<MetadataRequest>) -> RpcResult<MetadataResponse> {
         let to_named = |resource: &Resource| Named { name: resource.type_name.clone() };
+        let managed = RESOURCES.iter().filter(|resource| resource.is_managed()).map(to_named);
         Ok(Response::new(MetadataResponse {
             server_capabilities: Some(CAPABILITIES),
             diagnostics: Vec::new(),
             data_sources: RESOURCES.iter().map(to_named).collect(),
-            resources: RESOURCES.iter().filter(|resource| resource.is_managed()).map(to_named).collect(),
+            resources: managed.chain(AccountPart::ALL.map(|part| Named { name: part.type_name() })).collect(),
             functions: functions::all().into_keys().map(|name| Named { name }).collect(),
         }))
     }
@@ -200,8 +204,12 @@ impl Protocol for Provider {
         let managed = RESOURCES.iter().filter(|resource| resource.is_managed());
         let described =
             |resource: &Resource| format!("A Rempart {}.", resource.kind.info().name.replace('-', " "));
-        let resource_schemas: HashMap<_, _> =
+        let mut resource_schemas: HashMap<_, _> =
             managed.map(|one| (one.type_name.clone(), schema(&one.attributes(), &described(one)))).collect();
+        for part in AccountPart::ALL {
+            let description = format!("A {} of a Rempart S3 account.", part.noun());
+            resource_schemas.insert(part.type_name(), schema(&part.attributes(), &description));
+        }
         let data_source_schemas = RESOURCES
             .iter()
             .map(|one| (one.type_name.clone(), schema(&one.data_attributes(), &described(one))));
@@ -227,6 +235,9 @@ impl Protocol for Provider {
         request: Request<ResourceConfigRequest>,
     ) -> RpcResult<ResourceConfigResponse> {
         let ResourceConfigRequest { type_name, config, client_capabilities } = request.into_inner();
+        if AccountPart::by_type_name(&type_name).is_some() {
+            return Ok(Response::new(ResourceConfigResponse::default()));
+        }
         let resource = Resource::by_type_name(&type_name).map_err(malformed)?;
         let mut codec = Codec::new(resource);
         let config = codec.decode(config.as_ref()).map_err(malformed)?.unwrap_or_default();
@@ -254,8 +265,17 @@ impl Protocol for Provider {
     /// Upgrades a state from another provider version.
     async fn upgrade_resource_state(&self, request: Request<UpgradeRequest>) -> RpcResult<UpgradeResponse> {
         let UpgradeRequest { type_name, raw_state, .. } = request.into_inner();
-        let resource = Resource::by_type_name(&type_name).map_err(malformed)?;
         let stored = json(&raw_state.unwrap_or_default().json).map_err(malformed)?;
+        if let Some(part) = AccountPart::by_type_name(&type_name) {
+            let state = Value::from(stored)
+                .object()
+                .map(|stored| crate::convert::upgrade(&part.attributes(), stored));
+            return Ok(Response::new(UpgradeResponse {
+                upgraded_state: encode_object(state),
+                diagnostics: Vec::new(),
+            }));
+        }
+        let resource = Resource::by_type_name(&type_name).map_err(malformed)?;
         let mut codec = Codec::new(resource);
         let state =
             crate::convert::upgrade(&resource.attributes(), codec.decode_stored(stored).map_err(malformed)?);
@@ -280,6 +300,11 @@ impl Protocol for Provider {
 
     async fn read_resource(&self, request: Request<ReadRequest>) -> RpcResult<ReadResponse> {
         let ReadRequest { type_name, current_state, private } = request.into_inner();
+        if let Some(part) = AccountPart::by_type_name(&type_name) {
+            let known = decode_object(current_state.as_ref())?.unwrap_or_default();
+            let (found, diagnostics) = part.read(self.configured()?, known).await;
+            return Ok(Response::new(ReadResponse { new_state: encode_object(found), diagnostics, private }));
+        }
         let resource = Resource::by_type_name(&type_name).map_err(malformed)?;
         let mut codec = Codec::new(resource);
         let known = codec.decode(current_state.as_ref()).map_err(malformed)?.unwrap_or_default();
@@ -294,6 +319,9 @@ impl Protocol for Provider {
     }
 
     async fn plan_resource_change(&self, request: Request<PlanRequest>) -> RpcResult<PlanResponse> {
+        if let Some(part) = AccountPart::by_type_name(&request.get_ref().type_name) {
+            return self.plan_part(part, request.into_inner()).await.map(Response::new);
+        }
         let PlanRequest { type_name, prior_state, proposed_new_state, config, mut prior_private } =
             request.into_inner();
         let resource = Resource::by_type_name(&type_name).map_err(malformed)?;
@@ -340,6 +368,9 @@ impl Protocol for Provider {
     }
 
     async fn apply_resource_change(&self, request: Request<ApplyRequest>) -> RpcResult<ApplyResponse> {
+        if let Some(part) = AccountPart::by_type_name(&request.get_ref().type_name) {
+            return self.apply_part(part, request.into_inner()).await.map(Response::new);
+        }
         let ApplyRequest { type_name, prior_state, planned_state, mut planned_private, config } =
             request.into_inner();
         let resource = Resource::by_type_name(&type_name).map_err(malformed)?;
@@ -360,6 +391,9 @@ impl Protocol for Provider {
     /// Imports by URN, path or name. Terraform reads the remaining attributes afterwards.
     async fn import_resource_state(&self, request: Request<ImportRequest>) -> RpcResult<ImportResponse> {
         let ImportRequest { type_name, id } = request.into_inner();
+        if let Some(part) = AccountPart::by_type_name(&type_name) {
+            return self.import_part(part, &id).map(Response::new);
+        }
         let resource = Resource::by_type_name(&type_name).map_err(malformed)?;
         let scope = self.session().map(|session| session.default_scope(resource.kind));
         let urn = scope.and_then(|scope| {

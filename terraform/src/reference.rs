@@ -3,6 +3,7 @@
 
 use std::fmt::Write as _;
 
+use crate::account_parts::AccountPart;
 use crate::kinds::RESOURCES;
 use crate::schema::{Attribute, Mutability, Presence, Type};
 
@@ -22,6 +23,14 @@ pub fn page() -> String {
             write!(page, "\n## `{}`{only}\n\n| attribute | type | |\n|---|---|---|\n", resource.type_name);
         for attribute in resource.identity.iter().chain(&resource.spec).chain(&resource.outputs) {
             add_row(&mut page, "", attribute, resource.is_managed());
+        }
+    }
+    for part in AccountPart::ALL {
+        let note = "It has only these attributes, and no data source.";
+        let _ =
+            write!(page, "\n## `{}`\n\n{note}\n\n| attribute | type | |\n|---|---|---|\n", part.type_name());
+        for attribute in part.attributes() {
+            add_row(&mut page, "", &attribute, true);
         }
     }
     page

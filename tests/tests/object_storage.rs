@@ -4,6 +4,7 @@ mod clients;
 mod figures;
 mod guard;
 mod recovery;
+mod terraform;
 
 use std::path::Path;
 use std::process::Command;
@@ -187,6 +188,9 @@ async fn accounts_are_isolated_and_lose_objects_only_to_a_purge() {
     fixture.rempart("s3 create-bucket assets vault --object-lock");
     assert_eq!(boto3(&new, &["put('vault', 'deed', ObjectLockLegalHoldStatus='ON')"]), ["stored"]);
     fixture.fails("alice", "s3 purge assets --yes", "bucket vault has object lock");
+    fixture.fails("alice", "s3 purge-bucket assets vault --yes", "bucket vault has object lock");
+    fixture.fails("alice", "s3 create-key assets app --bucket fotos", "create the bucket first");
+    fixture.rempart("s3 purge-bucket assets copies --yes");
     let release = [
         "size('photos', 'a')",
         "s3.put_object_legal_hold(Bucket='vault', Key='deed', LegalHold={'Status': 'OFF'}) and 1",
@@ -216,7 +220,10 @@ async fn accounts_are_isolated_and_lose_objects_only_to_a_purge() {
             );
         std::collections::BTreeSet::from_iter(of_buckets)
     };
-    assert_eq!(Vec::from_iter(changes("acme")), ["alice create-bucket photos", "alice create-bucket vault"]);
+    assert_eq!(
+        Vec::from_iter(changes("acme")),
+        ["alice create-bucket photos", "alice create-bucket vault", "alice purge-bucket copies"]
+    );
     assert_eq!(Vec::from_iter(changes("globex")), ["alice delete-bucket photos"]);
     fixture.rempart("s3 delete assets --yes --tenant globex");
     assert!(!fixture.users().contains("$account") && !fixture.users().contains("alias"));

@@ -24,6 +24,10 @@ async fn stock_clients_need_only_an_endpoint_and_a_key() {
     clients.env_clear().env("PATH", format!("{}:{path}", tools.join("aws/bin").display())).env("HOME", &home);
     clients.env("AWS_ENDPOINT_URL", "https://s3.example.eu:7580");
     clients.env("AWS_ACCESS_KEY_ID", key_of(&account)).env("AWS_SECRET_ACCESS_KEY", secret_of(&account));
+    fixture.rempart("s3 create-bucket assets app");
+    fixture.rempart("s3 create-key assets app --bucket app");
+    let limited = fixture.rempart("s3 settings assets --key app");
+    clients.env("LIMITED_KEY_ID", key_of(&limited)).env("LIMITED_SECRET", secret_of(&limited));
     clients.env("SSL_CERT_FILE", fixture.dir.path().join("ceph/gateway-ca.pem"));
     stdout_of(clients.current_dir(&home));
 }

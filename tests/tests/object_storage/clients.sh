@@ -3,7 +3,7 @@
 #   bash clients.sh ADDRESS PLUGINS   the gateway's address, and the directory of Terraform's providers
 set -euxo pipefail
 
-echo "$1 s3.example.eu" {site,state,backups,mirror}.s3.example.eu >hosts
+echo "$1 s3.example.eu" {app,site,state,backups,mirror}.s3.example.eu >hosts
 mount --bind hosts /etc/hosts
 # No other name may be looked up.
 sed 's/^hosts:.*/hosts: files/' /etc/nsswitch.conf >nsswitch.conf
@@ -35,6 +35,18 @@ restic forget --group-by '' --keep-last 1 --prune
 restic check --read-data
 restic restore latest --target from-restic
 diff -r files/folder from-restic/files/folder
+
+# A key of one bucket is enough, although these clients also try to create it.
+(
+    export AWS_ACCESS_KEY_ID=$LIMITED_KEY_ID AWS_SECRET_ACCESS_KEY=$LIMITED_SECRET RESTIC_REPOSITORY=s3:$AWS_ENDPOINT_URL/app/restic
+    rclone copy files "${remote}app/rclone"
+    rclone copyto files/large "${remote}app/large"
+    aws s3 sync s3://app/rclone s3://app/aws
+    rclone check --download files "${remote}app/aws"
+    restic init
+    restic backup files
+    restic check --read-data
+)
 
 cat >main.tf <<'END'
 terraform {
@@ -106,4 +118,4 @@ terraform apply -auto-approve -var team=shop
 [[ $(aws s3 cp s3://site/index.html -) == shop ]]
 [[ $(aws s3api get-bucket-tagging --bucket site --query 'TagSet[0].Value' --output text) == shop ]]
 terraform destroy -auto-approve
-[[ $(aws s3api list-buckets --query 'Buckets[].Name' --output text) == $'backups\tstate' ]]
+[[ $(aws s3api list-buckets --query 'Buckets[].Name' --output text) == $'app\tbackups\tstate' ]]

@@ -1,7 +1,7 @@
 """Tests the S3 guard with a current boto3 at its defaults.
 
 The environment has the settings of an account. OTHER_GUARD is the URL of a second guard of the same gateway, and
-GUARD_KEY the key of the guards' own user. PUBLIC_URL is that of the account, and OTHER_KEY the key of another one.
+GUARD_KEY the key of the guards' own user. accounts.sh prints the other variables.
 The arguments name the classes to run.
 """
 
@@ -48,9 +48,13 @@ def resolve(host, *arguments, system=socket.getaddrinfo, **options):
 socket.getaddrinfo = resolve
 
 
-def client(endpoint=ENDPOINT, **options):
+def client(endpoint=ENDPOINT, key=None, **options):
+    """Returns a client with the account's main key, or with that in the variable `key`."""
     config = botocore.config.Config(retries={"total_max_attempts": 1}, **options)
-    return boto3.client("s3", endpoint_url=endpoint, config=config)
+    access_key, secret = os.environ[key].split(":") if key else (None, None)
+    return boto3.client(
+        "s3", endpoint_url=endpoint, config=config, aws_access_key_id=access_key, aws_secret_access_key=secret
+    )
 
 
 s3, other_guard = client(), client(os.environ["OTHER_GUARD"])
@@ -386,9 +390,8 @@ class PublicUrls(InBucket):
     def setUp(self):
         super().setUp()
         self.account = os.environ["PUBLIC_URL"]
-        key = dict(zip(["aws_access_key_id", "aws_secret_access_key"], os.environ["OTHER_KEY"].split(":"), strict=True))
-        self.neighbour = boto3.client("s3", **key)
-        self.visitor = boto3.client("s3", endpoint_url=self.account, **key)
+        self.neighbour = client(key="OTHER_KEY")
+        self.visitor = client(self.account, "OTHER_KEY")
 
     def allow(self, *actions):
         resources = [f"arn:aws:s3:::{self.bucket}{rest}" for rest in ["", "/*"]]
@@ -426,6 +429,81 @@ class PublicUrls(InBucket):
         for further, expected in [([], ["AccessDenied", None]), (["s3:ListBucketVersions"], ["ok", b""])]:
             self.allow(*actions, *further)
             self.assertEqual([outcome(self.visitor.put_object, **self.a, IfNoneMatch="*"), self.read()], expected)
+
+
+class LimitedKeys(InBucket):
+    def setUp(self):
+        super().setUp()
+        s3.put_object(**self.a, Body=SMALL)
+        self.own = {"Bucket": "photos", "Key": self.bucket}
+
+    def test_read_only_key_changes_nothing(self):
+        reader = client(key="READER_KEY")
+        self.assertEqual(web.request("GET", reader.generate_presigned_url("get_object", self.a)).data, SMALL)
+        self.assertEqual(reader.list_objects_v2(Bucket=self.bucket)["KeyCount"], 1)
+        for call, arguments in [
+            (reader.put_object, self.a),
+            (reader.delete_object, self.a),
+            (reader.delete_objects, {"Bucket": self.bucket, "Delete": {"Objects": [{"Key": "a"}]}}),
+            (reader.copy_object, {**self.own, "CopySource": self.a}),
+            (reader.create_multipart_upload, self.a),
+            (reader.put_object_acl, {**self.a, "ACL": "public-read"}),
+            (reader.create_bucket, {"Bucket": "by-reader"}),
+        ]:
+            self.assertEqual(outcome(call, **arguments), "AccessDenied", call)
+        self.assertEqual(code(web.request("PUT", reader.generate_presigned_url("put_object", self.a))), "AccessDenied")
+        self.assertEqual(self.read(), SMALL)
+
+    def test_key_of_one_bucket_reaches_no_other(self):
+        app, public = client(key="PHOTOS_KEY"), client(os.environ["PUBLIC_URL"], "PHOTOS_KEY")
+        self.assertEqual([bucket["Name"] for bucket in app.list_buckets()["Buckets"]], ["photos"])
+        self.assertEqual([outcome(app.put_object, **self.own, IfNoneMatch="*"), outcome(public.get_object, **self.own)], ["ok"] * 2)
+        app.copy_object(Bucket="photos", Key="copy", CopySource=self.own)
+        part = {**self.own, "UploadId": app.create_multipart_upload(**self.own)["UploadId"], "PartNumber": 1}
+        for call, arguments in [
+            (app.get_object, self.a),
+            (app.put_object, self.a),
+            (app.list_objects_v2, {"Bucket": self.bucket}),
+            (app.copy_object, {**self.own, "CopySource": self.a}),
+            (app.upload_part_copy, {**part, "CopySource": self.a}),
+            (public.get_object, self.a),
+            (public.copy_object, {**self.own, "CopySource": self.a}),
+        ]:
+            self.assertEqual(outcome(call, **arguments), "AccessDenied", call)
+
+    def test_writing_key_changes_no_bucket_and_lifts_no_lock(self):
+        writer, bucket = client(key="WRITER_KEY"), {"Bucket": self.bucket}
+        self.assertEqual(outcome(writer.create_bucket, **bucket), "BucketAlreadyOwnedByYou")
+        until = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=1)
+        stored = writer.put_object(**self.own, ObjectLockMode="GOVERNANCE", ObjectLockRetainUntilDate=until)
+        version = {**self.own, "VersionId": stored["VersionId"]}
+        for call, arguments in [
+            (writer.create_bucket, {"Bucket": "by-writer"}),
+            (writer.put_bucket_acl, {**bucket, "ACL": "public-read"}),
+            (writer.delete_bucket_policy, bucket),
+            (writer.delete_object, {**version, "BypassGovernanceRetention": True}),
+            (writer.put_object_legal_hold, {**version, "LegalHold": {"Status": "OFF"}}),
+        ]:
+            self.assertEqual(outcome(call, **arguments), "AccessDenied", call)
+        writer.delete_objects(**bucket, Delete={"Objects": [{"Key": "a"}]})
+        self.assertEqual([self.read(), outcome(writer.delete_bucket, **bucket)], [None, "AccessDenied"])
+
+    def test_form_has_the_limits_of_its_key(self):
+        def post(form, **changes):
+            return code(web.request("POST", form["url"], fields={**form["fields"], **changes, "file": ("a", LARGE)}))
+
+        for version, field in [("s3", "signature"), ("s3v4", "x-amz-signature")]:
+            app, reader = (client(key=key, signature_version=version) for key in ["PHOTOS_KEY", "READER_KEY"])
+            form = app.generate_presigned_post("photos", version, Conditions=[["starts-with", "$x-amz-meta-a", ""]])
+            form["fields"]["x-amz-meta-a"] = "b"
+            self.assertEqual(post(form), "ok")
+            self.assertEqual(s3.get_object(Bucket="photos", Key=version)["Body"].read(), LARGE)
+            self.assertEqual(post(form, key="other"), "AccessDenied")
+            self.assertEqual(post(form, **{field: "wrong"}), "SignatureDoesNotMatch")
+            self.assertEqual(post(form, **{"x-amz-meta-a": form["fields"][field]}), "MalformedPOSTRequest")
+            for signer in [app, reader]:
+                self.assertEqual(post(signer.generate_presigned_post(self.bucket, "a")), "AccessDenied")
+        self.assertEqual(self.read(), SMALL)
 
 
 class Calls(InBucket):

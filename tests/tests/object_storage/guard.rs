@@ -5,13 +5,24 @@ use rempart_tests::require_program;
 
 use super::*;
 
+/// Runs `accounts.sh`, and returns the variables that it prints.
+fn create_accounts(fixture: &Fixture) -> String {
+    let cli = fixture.command("alice", "");
+    let programs = Path::new(cli.get_program()).with_file_name("");
+    let mut shell = Command::new("bash");
+    shell.env_clear().envs(cli.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    shell.env("PATH", format!("{}:/usr/bin", programs.display()));
+    shell.arg(repository().join("tests/tests/object_storage/accounts.sh"));
+    stdout_of(shell.arg(fixture.dir.path().join("ceph/gateway-ca.pem")))
+}
+
 async fn run_classes(classes: &str) {
     if !require_program("current-boto3") {
         return;
     }
     let fixture = Fixture::start(1).await;
-    let account = fixture.create("assets");
     let dir = fixture.dir.path();
+    let account = create_accounts(&fixture);
     let text = std::fs::read_to_string(dir.join("ceph/guard.json")).expect("the settings of the guard");
     let mut settings: Value = serde_json::from_str(&text).expect("JSON");
     let address = settings["listen"].as_str().expect("an address").replace(":7580", ":7590");
@@ -27,17 +38,14 @@ async fn run_classes(classes: &str) {
     python.env("OTHER_GUARD", format!("https://{address}"));
     let key = ["accessKey", "secretKey"].map(|field| settings[field].as_str().expect("a key"));
     python.env("GUARD_KEY", key.join(":"));
-    let neighbour = fixture.create("assets --tenant globex");
-    python.env("OTHER_KEY", format!("{}:{}", key_of(&neighbour), secret_of(&neighbour)));
-    let shown: Value = serde_json::from_str(&fixture.rempart("s3 show assets -o json")).expect("JSON");
-    python.env("PUBLIC_URL", shown["status"]["publicUrl"].as_str().expect("a URL"));
     python.arg("-c").arg(format!("{account}\nexec current-boto3 \"$0\" {classes}"));
     stdout_of(python.arg(repository().join("tests/tests/object_storage/guard.py")));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_call_does_what_s3_documents_or_is_refused() {
-    run_classes("Transfers Signatures Addresses PublicUrls Calls Conditions VersionedConditions").await;
+    run_classes("Transfers Signatures Addresses PublicUrls LimitedKeys Calls Conditions VersionedConditions")
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -103,15 +103,32 @@ async fn accounts_converge_after_an_outage_an_election_and_a_restore() {
     let second = fixture.rempart("s3 settings assets");
     fixture.fails("alice", "s3 create-bucket assets more", "limit of buckets");
 
+    fixture.rempart("s3 create-key assets early");
+    let early = fixture.rempart("s3 settings assets --key early");
+
     // The backup has a key that is revoked afterwards, and lacks its successor and another account.
     let backup = Operator::with_backup(&fixture.cluster.layout, survivor);
     fixture.rempart("s3 rotate-key assets");
     fixture.rempart(&format!("s3 revoke-key assets {}", key_of(&second)));
+    fixture.rempart("s3 revoke-key assets early");
+    fixture.rempart("s3 create-key assets reader --read-only --bucket photos");
+    let reader = fixture.rempart("s3 settings assets --key reader");
     let (third, later) = (fixture.rempart("s3 settings assets"), fixture.create_with_object("later"));
     (fixture.operator, _) = backup.replace_controllers(&mut fixture.cluster).await;
     fixture.rempart("s3 set assets --max-buckets 2");
     assert_eq!(secret_of(&fixture.rempart("s3 settings assets")), secret_of(&third));
-    assert_eq!(boto3(&second, &["buckets()"]), ["InvalidAccessKeyId"]);
+    assert_eq!([&second, &early].map(|key| boto3(key, &["buckets()"])), [["InvalidAccessKeyId"]; 2]);
+    assert_eq!(fixture.rempart("s3 settings assets --key reader"), reader);
+    assert_eq!(
+        boto3(&reader, &["size('photos', 'a')", "s3.delete_object(Bucket='photos', Key='a')"]),
+        ["5", "AccessDenied"]
+    );
+    // The lab's daemon for the admin API also serves S3, without a guard.
+    let unguarded = fixture.gateway_spec["adminEndpoints"][0].as_str().expect("a URL");
+    assert_eq!(
+        boto3(&format!("{reader}\nAWS_ENDPOINT_URL_S3={unguarded}"), &["buckets()"]),
+        ["SignatureDoesNotMatch"]
+    );
     let status = fixture.gateway_status(|status| status["unknownAccounts"].is_array()).await;
     assert!(fixture.status().contains(status["unknownAccounts"][0].as_str().expect("a user")));
 

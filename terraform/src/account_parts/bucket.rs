@@ -1,0 +1,94 @@
+//! The resource `rempart_object_storage_bucket`.
+//!
+//! Invariant: objects are deleted only if the state has `force_destroy`, so it must have been applied before the destroy.
+
+use rempart_api::object_storage::{Bucket, CreateBucket};
+
+use super::{Located, flag, is_set, text};
+use crate::diagnostics::warning;
+use crate::lifecycle::Outcome;
+use crate::protocol::Diagnostic;
+use crate::schema::{Attribute, Presence, Type};
+use crate::value::{Object, Value};
+
+pub(super) const OBJECT_LOCK: &str = "object_lock";
+const FORCE_DESTROY: &str = "force_destroy";
+const CREATED_AT: &str = "created_at";
+const FORCE_HINT: &str = "To delete the objects with the bucket, apply force_destroy = true first.";
+
+pub(super) fn attributes() -> Vec<Attribute> {
+    let force_destroy = "Lets a destroy or a replacement delete the objects too, with their versions. It takes effect once it has been \
+                         applied, and never for a bucket with object lock or with backups of volumes.";
+    let created_at = "Creation time, which distinguishes it from a later bucket with the same name.";
+    vec![
+        flag(OBJECT_LOCK, "Enables versioning and object lock.").immutable(),
+        flag(FORCE_DESTROY, force_destroy),
+        Attribute::new(CREATED_AT, Type::Text, Presence::Computed, created_at),
+    ]
+}
+
+fn created_at(bucket: &Bucket) -> Value {
+    bucket.created_at.map_or(Value::Null, |time| Value::Text(time.to_string()))
+}
+
+fn is_recreated(known: &Object, bucket: &Bucket) -> bool {
+    text(known, CREATED_AT).is_some_and(|known| created_at(bucket).text() != Some(known))
+}
+
+async fn get(located: &Located<'_>) -> Result<Option<Bucket>, Diagnostic> {
+    located.unless_gone("read", located.client.bucket(&located.account, &located.name).await)
+}
+
+pub(super) async fn read(located: &Located<'_>, known: &Object) -> Result<Outcome, Diagnostic> {
+    let Some(bucket) = get(located).await? else { return Ok((None, Vec::new())) };
+    if is_recreated(known, &bucket) {
+        return Ok(located.recreated());
+    }
+    let mut state = known.clone();
+    state.insert(OBJECT_LOCK.to_owned(), Value::Bool(bucket.object_lock.unwrap_or_default()));
+    state.insert(CREATED_AT.to_owned(), created_at(&bucket));
+    Ok((Some(state), Vec::new()))
+}
+
+pub(super) async fn create(located: &Located<'_>, planned: &Object) -> Result<(), Diagnostic> {
+    let request = CreateBucket { name: located.name.clone(), object_lock: is_set(planned, OBJECT_LOCK) };
+    let created = located.client.create_bucket(&located.account, &request).await;
+    created.map_err(|failure| located.failure("create", &failure))
+}
+
+/// Tells what will become of the objects, since the plan shows only the bucket.
+///
+/// Without `force_destroy` this is no error, because another resource of the same plan may delete the objects first.
+pub(super) async fn warn_of_objects(located: &Located<'_>, prior: &Object) -> Option<Diagnostic> {
+    let objects = get(located).await.ok()??.objects;
+    if objects == 0 {
+        return None;
+    }
+    let bucket = located.describe();
+    Some(if is_set(prior, FORCE_DESTROY) {
+        let detail = format!("It has force_destroy. Objects that cannot be recovered afterwards: {objects}.");
+        warning(format!("This plan deletes the objects in {bucket}"), detail)
+    } else {
+        let detail = format!("Its deletion will fail unless it is empty by then. {FORCE_HINT}");
+        warning(format!("The {bucket} is not empty"), detail)
+    })
+}
+
+pub(super) async fn delete(located: &Located<'_>, prior: &Object) -> Result<(), Diagnostic> {
+    let Located { client, account, name, .. } = located;
+    // A saved plan can be older than the bucket that has this name now.
+    if get(located).await?.is_none_or(|bucket| is_recreated(prior, &bucket)) {
+        return Ok(());
+    }
+    if is_set(prior, FORCE_DESTROY) {
+        return located.unless_gone("delete", client.purge_bucket(account, name).await).map(drop);
+    }
+    let deleted = client.delete_bucket(account, name).await;
+    let has_objects = deleted.as_ref().is_err_and(|failure| failure.status() == Some(409));
+    located.unless_gone("delete", deleted).map(drop).map_err(|mut fault| {
+        if has_objects {
+            fault.detail = format!("{}\n\n{FORCE_HINT}", fault.detail);
+        }
+        fault
+    })
+}
