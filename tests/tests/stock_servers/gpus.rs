@@ -6,14 +6,14 @@ use super::servers::{SERVERS, StockServers};
 
 /// The card at `01:00`, and two devices behind a bridge that does not isolate them, the first at `03:01.0`.
 pub(super) const DEVICES: [&str; 8] = [
-    "intel-iommu,intremap=on",
-    "pcie-root-port,id=slot1,chassis=1,addr=10",
-    "virtio-rng-pci,bus=slot1,addr=0.0,multifunction=on,iommu_platform=on",
-    "pci-testdev,bus=slot1,addr=0.1,membar=4G",
-    "pcie-root-port,id=slot2,chassis=2,addr=11",
-    "pcie-pci-bridge,id=bridge,bus=slot2",
-    "edu,bus=bridge,addr=1",
-    "edu,bus=bridge,addr=2",
+    "-device intel-iommu,intremap=on",
+    "-device pcie-root-port,id=slot1,chassis=1,addr=10",
+    "-device virtio-rng-pci,bus=slot1,addr=0.0,multifunction=on,iommu_platform=on",
+    "-device pci-testdev,bus=slot1,addr=0.1,membar=4G",
+    "-device pcie-root-port,id=slot2,chassis=2,addr=11",
+    "-device pcie-pci-bridge,id=bridge,bus=slot2",
+    "-device edu,bus=bridge,addr=1",
+    "-device edu,bus=bridge,addr=2",
 ];
 
 const CARD: &str = "/sys/bus/pci/devices/0000:01:00.0";

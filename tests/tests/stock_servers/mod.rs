@@ -15,6 +15,7 @@ mod gpus;
 mod guest;
 mod migration;
 mod nfs;
+mod object_storage;
 mod provider_networks;
 mod releases;
 mod routers;
@@ -157,6 +158,17 @@ async fn imported_guest_keeps_its_identity_under_kvm_and_apparmor() {
 async fn vlans_carry_a_guest_on_stock_kernels() {
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     provider_networks::check(&servers).await;
+    assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "two emulated servers with Ceph, for 30 minutes: make soak PART=stock-s3"]
+async fn objects_are_encrypted_at_rest_and_survive_a_power_cut() {
+    let Some(servers) = StockServers::start_with(["host-storage"; 2], &object_storage::SPARE_DISK).await
+    else {
+        return;
+    };
+    object_storage::check(&servers).await;
     assert_no_denials(&servers);
 }
 

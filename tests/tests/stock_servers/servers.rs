@@ -51,7 +51,7 @@ impl StockServers {
         Self::start_with(images, &[]).await
     }
 
-    /// Like [`StockServers::start`], with further `devices` in each server, as QEMU's `-device` takes them.
+    /// Like [`StockServers::start`], with further `devices` in each server, each as an option of QEMU with its value.
     pub(super) async fn start_with(images: [&str; 2], devices: &[&str]) -> Option<StockServers> {
         let build = |name: &str| _ = built_image(name).expect("the image is built");
         if !has_own_network(|| BTreeSet::from([images[0], images[1], "tiny"]).into_iter().for_each(build)) {
@@ -90,7 +90,7 @@ impl StockServers {
         self.run("ssh-keygen -q -t ed25519 -N '' -f key");
         for (server, image) in SERVERS.into_iter().zip(images) {
             let mut command = self.emulator(server, &cached_image(image));
-            command.args(devices.iter().flat_map(|device| ["-device", device]));
+            command.args(devices.iter().flat_map(|device| device.split(' ')));
             self.spawn(&server_name(server), command);
         }
         for server in SERVERS {
@@ -149,7 +149,7 @@ impl StockServers {
     /// Returns the QEMU command of a server whose disk is an overlay of `image`.
     fn emulator(&self, server: usize, image: &Path) -> Command {
         let name = server_name(server);
-        let key = self.run(&format!("mkdir {name}; cat key.pub"));
+        let key = self.run(&format!("mkdir {name}; truncate -s 6G {name}/spare.img; cat key.pub"));
         let user_data = format!("#cloud-config\nssh_authorized_keys: [{key}]\nssh_genkeytypes: [ed25519]\n");
         let network =
             format!("{{version: 2, ethernets: {{enp0s2: {{addresses: [{NETWORK}.{server}/24]}}}}}}");
@@ -231,6 +231,15 @@ impl StockServers {
         .await;
     }
 
+    /// Repeats a script on a server until it succeeds. The server may be rebooting.
+    pub(super) async fn wait_on(&self, server: usize, script: &str) {
+        let script = format!("{script} || ! sleep 20");
+        until_some(&script, TIMEOUT, || async {
+            run(&mut self.ssh(server, &script)).map_err(|error| error.to_string())
+        })
+        .await;
+    }
+
     /// Runs a script as root on a server, and returns its output.
     #[track_caller]
     pub(super) fn on(&self, server: usize, script: &str) -> String {
@@ -244,7 +253,7 @@ impl StockServers {
     fn ssh(&self, server: usize, script: &str) -> Command {
         self.shell(&format!(
             "ssh -q -F none -i key -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o ConnectTimeout=120 \
-             debian@{NETWORK}.{server} sudo sh -ec {}",
+             -o ServerAliveInterval=30 -o ServerAliveCountMax=30 debian@{NETWORK}.{server} sudo sh -ec {}",
             quoted(&quoted(script))
         ))
     }
@@ -271,7 +280,7 @@ impl Drop for StockServers {
         }
         for server in SERVERS {
             let journal = self
-                .ssh(server, "journalctl --no-pager | grep -E 'rempart-agent|libvirtd|DENIED' | tail -n 60")
+                .ssh(server, "journalctl --no-pager | grep -E 'rempart-|libvirtd|osd|DENIED' | tail -n 60")
                 .output();
             let journal = journal.map(|output| output.stdout).unwrap_or_default();
             eprintln!("---- journal of server-{server} ----\n{}", String::from_utf8_lossy(&journal));

@@ -113,8 +113,14 @@ fn check_empty(path: &Path) -> Result<(), CephError> {
         found.push("partitions");
     }
     if !found.is_empty() {
+        // Encryption overwrites nothing, so the clear text of an earlier OSD would stay readable.
+        let overwrite = if found.contains(&"ceph_bluestore") {
+            format!(" && blkdiscard --zeroout {name}")
+        } else {
+            String::new()
+        };
         refuse!(
-            "{name} holds data ({}); choose an empty disk, or if nothing on it is needed, erase it with: wipefs --all {name}",
+            "{name} holds data ({}); choose an empty disk, or if nothing on it is needed, erase it with: wipefs --all {name}{overwrite}",
             found.join(", ")
         );
     }

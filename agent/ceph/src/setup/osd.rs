@@ -82,7 +82,9 @@ pub(super) fn add_all(admin: &ClusterAccess, disks: &[Disk], encrypts: bool) -> 
             _ => create(admin, disk, encrypts)?,
         };
         let Some(OsdState { osd: id, .. }) = find(admin, uuid)? else {
-            refuse!("OSD {uuid} was removed from the cluster; to reuse its disk, erase it with wipefs --all");
+            refuse!(
+                "OSD {uuid} was removed from the cluster; to reuse its disk, erase it (docs/operating/ceph.md#encrypt-an-existing-disk)"
+            );
         };
         let unit = systemd::enable("osd", &id.to_string())?;
         await_daemon(&unit, || Ok(find(admin, uuid)?.is_some_and(|osd| osd.up == 1)))?;
@@ -167,6 +169,9 @@ fn register(
 }
 
 /// Makes Debian's unit unlock and find an OSD's disk before each start. The next `systemctl enable` reloads the unit.
+///
+/// The unlocking waits for the monitors, so it is part of the main process. Logins, libvirt and the agent wait for every
+/// `ExecStartPre` of an OSD, and nobody could then repair the monitors.
 fn install_disk_scripts() -> Result<(), CephError> {
     files::replace(Path::new(FIND_DISK), include_str!("find-osd-disk"), 0o755)?;
     files::replace(Path::new(UNLOCK_DISK), include_str!("encrypted-osd-disk"), 0o755)?;
@@ -174,11 +179,11 @@ fn install_disk_scripts() -> Result<(), CephError> {
     let drop_in = format!(
         "# Written by rempart-agent ceph setup.
 [Service]
-ExecStartPre=+{UNLOCK_DISK} open %i
 ExecStartPre=+{FIND_DISK} %i
+ExecStart=
+ExecStart={UNLOCK_DISK} open %i /usr/bin/ceph-osd -f --cluster ceph --id %i --setuser ceph --setgroup ceph
 ExecStopPost=+{UNLOCK_DISK} close %i
-# Longer than the scripts wait for the disk and for the monitors.
-TimeoutStartSec=170
+SyslogIdentifier=ceph-osd
 "
     );
     files::replace(&Path::new(DROP_IN_DIR).join("rempart.conf"), &drop_in, 0o644)

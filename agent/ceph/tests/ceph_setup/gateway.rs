@@ -1,4 +1,4 @@
-//! Adds an object gateway to the servers, as `docs/operating/object-storage.md` does, and calls it as the controllers would.
+//! Adds an object gateway to the servers, as `docs/operating/object-storage.md` does, and connects it to a controller.
 
 use super::servers::Rack;
 use super::{Server, assert_refused, await_redundancy, set_up};
@@ -56,8 +56,11 @@ fn gateway_serves_s3_and_the_admin_api_apart() {
     assert!(call(&servers[1], "adminCaCertificate", &create).contains(SECRET));
     await_redundancy(&servers[0], 3);
 
-    create_account(&servers[0]);
+    let controller = rack.install(4);
+    create_accounts_with_a_controller(&controller, &servers[1], &servers[0]);
     guards_of_two_servers_pass_the_tests_of_s3(&servers[0]);
+    python(&servers[0], "guard.py PublicUrls LimitedKeys");
+    drop(controller);
 
     // Repeating the command restarts nothing, unless it brings a certificate.
     let process = "systemctl show --value -p MainPID ceph-radosgw@rgw.server-1 rempart-s3-guard";
@@ -98,20 +101,52 @@ fn gateway_serves_s3_and_the_admin_api_apart() {
     assert_eq!(remaining, r#"["https://192.0.2.1:7581"]"#);
 }
 
+/// Starts a controller, connects the gateway of `gateway`, and creates the accounts that [`python`] uses on `client`.
+fn create_accounts_with_a_controller(controller: &Server, gateway: &Server, client: &Server) {
+    let programs = rempart_lab::binary("rempart-controller").expect("it is built").with_file_name("");
+    let path = format!("export HOME=/root PATH=$PATH:{}", programs.display());
+    controller.run(&format!(
+        "{path}
+         echo '192.0.2.1 s3.example.eu' >>/etc/hosts
+         rempart-controller init --dir /srv/cluster --region local --zones a
+         systemd-run $(command -v rempart-controller) run --cluster-dir /srv/cluster --replica-id 1 --data-dir /srv/data \\
+             --peers 1=192.0.2.4:7080 --internal-listen 192.0.2.4:7080"
+    ));
+    controller.until("curl -fsS http://127.0.0.1:8080/readyz");
+    let script = format!(
+        "{path}
+         rempart-controller token --cluster-dir /srv/cluster --subject operator |
+             rempart context add operator --server http://127.0.0.1:8080 --token-file - --tenant main --workspace default >&2
+         rempart apply -f - >&2
+         rempart apply -f - >&2 <<<'{{metadata: {{kind: tenant, name: main}}, spec: {{owners: [operator]}}}}'
+         rempart apply -f - >&2 <<<'{{metadata: {{kind: workspace, tenant: main, name: default}}}}'
+         bash {}/tests/tests/object_storage/accounts.sh s3-authority.pem",
+        rempart_lab::repository().display()
+    );
+    let variables = controller.run_with(&script, &gateway.run("cat gateway.json"));
+    save_account(client, &variables);
+}
+
 /// Creates the user `acme$account`, which [`python`] uses on this server.
 pub(super) fn create_account(server: &Server) {
-    server.run(
-        "radosgw-admin user create --uid 'acme$account' --display-name acme --access-key ACME --secret-key secret >/dev/null
-         echo '192.0.2.1 s3.example.eu' >>/etc/hosts
-         jq -r .spec.caCertificate gateway.json >s3-authority.pem",
-    );
+    server.run("radosgw-admin user create --uid 'acme$account' --display-name acme --access-key ACME --secret-key secret >/dev/null");
+    let variables = "export AWS_ENDPOINT_URL_S3=https://s3.example.eu AWS_CA_BUNDLE=s3-authority.pem
+                     export AWS_ACCESS_KEY_ID=ACME AWS_SECRET_ACCESS_KEY=secret AWS_DEFAULT_REGION=eu-1";
+    save_account(server, variables);
+}
+
+fn save_account(server: &Server, variables: &str) {
+    let script = "cat >account.env
+                  echo '192.0.2.1 s3.example.eu' >>/etc/hosts
+                  jq -r .spec.caCertificate gateway.json >s3-authority.pem";
+    server.run_with(script, variables);
 }
 
 /// Runs a script of `tests/tests/object_storage` with a current boto3.
 pub(super) fn python(server: &Server, script_and_arguments: &str) -> String {
     server.run(&format!(
-        "export AWS_ENDPOINT_URL_S3=https://s3.example.eu OTHER_GUARD=https://s3.example.eu:444 AWS_CA_BUNDLE=s3-authority.pem
-         export AWS_ACCESS_KEY_ID=ACME AWS_SECRET_ACCESS_KEY=secret AWS_DEFAULT_REGION=eu-1
+        ". ./account.env
+         export OTHER_GUARD=https://s3.example.eu:444
          {}/test-tools/bin/current-boto3 {}/tests/tests/object_storage/{script_and_arguments}",
         rempart_lab::target_directory().display(),
         rempart_lab::repository().display(),

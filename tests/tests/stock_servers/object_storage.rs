@@ -1,0 +1,80 @@
+//! Sets up Ceph and its S3 gateway with the packaged commands, and checks that their disks are encrypted and return after a power cut.
+
+use super::servers::{NETWORK, SERVERS, StockServers};
+
+/// The option of QEMU that gives a server the empty disk `/dev/vdc`.
+pub(super) const SPARE_DISK: [&str; 1] = ["-drive if=virtio,format=raw,cache=unsafe,file=spare.img"];
+
+const SETUP: &str = "rempart-agent ceph setup --disk /dev/vdc";
+/// The name and the content of an object.
+const CANARY: &str = "canary-of-a-tenant";
+
+/// Returns a script that requests the object with the limited key.
+fn curl(arguments: &str) -> String {
+    format!(
+        r#". ./settings
+           curl -fsS --max-time 60 --cacert "$AWS_CA_BUNDLE" --aws-sigv4 aws:amz:us-east-1:s3 -H x-amz-content-sha256:UNSIGNED-PAYLOAD \
+               --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" {arguments} "$AWS_ENDPOINT_URL/photos/{CANARY}" || ! sleep 5"#
+    )
+}
+
+pub(super) async fn check(servers: &StockServers) {
+    set_up(servers);
+    let gateway = servers.on(1, &format!("rempart-agent ceph gateway --url https://{NETWORK}.1"));
+    std::fs::write(servers.path("gateway.json"), gateway).expect("written");
+    servers.run(
+        "rempart apply -f gateway.json
+         rempart s3 create assets
+         rempart s3 create-bucket assets photos
+         rempart s3 create-key assets app --bucket photos
+         rempart s3 settings assets --key app >settings",
+    );
+    servers.run(&curl(&format!("-X PUT -H content-type:text/plain -d {CANARY}")));
+    assert_eq!(servers.run(&curl("")), CANARY);
+    servers.log_progress("the gateway has stored an object");
+    for server in SERVERS {
+        // Ceph's log on the disk has the object as soon as the write is confirmed.
+        let find = format!("head -c 300M /var/lib/ceph/osd/ceph-{}/block | grep -qaF {CANARY}", server - 1);
+        servers.on(server, &find);
+        servers.run(&format!("! grep -qaF -e {CANARY} -e bluestore server-{server}/spare.img"));
+    }
+
+    // Without the second monitor there is no majority. The server must still let its operator in, and start its agent.
+    servers.on(2, "systemctl stop ceph-mon@server-2");
+    servers.on(1, "sync; systemd-run --quiet --on-active=1 sh -c 'echo b >/proc/sysrq-trigger'");
+    servers.wait_on(1, "journalctl -b -u ceph-osd@0 | grep 'needs a majority of the monitors'").await;
+    servers
+        .wait_on(1, "systemctl is-active libvirtd.socket remote-fs.target && pgrep -x rempart-agent")
+        .await;
+    servers.on(2, "systemctl start ceph-mon@server-2");
+    servers.wait_for(&curl("")).await;
+    assert_eq!(servers.run(&curl("")), CANARY);
+    servers.log_progress("the object is back after a power cut");
+
+    // A purge destroys the key, so the old disk is unreadable even on its own server.
+    servers.on(2, "systemctl disable --now ceph-osd@1; [ $(ls /dev/mapper) = control ]");
+    servers.on(2, "ceph config-key dump dm-crypt/ >keys.json; ceph osd purge 1 --force");
+    let refusal = servers.on(2, "! /etc/ceph/encrypted-osd-disk open 1 2>&1");
+    assert!(refusal.contains("If the OSD was purged"), "{refusal}");
+    assert_eq!(servers.on(1, "ceph config-key dump dm-crypt/ | grep -c luks"), "1");
+    // The operator's copy of the keys opens it without any monitor.
+    let open = r#"uuid=$(blkid -o value -s UUID /dev/vdc)
+        python3 -c "import json; print(json.load(open('keys.json'))['dm-crypt/osd/$uuid/luks'], end='')" |
+            cryptsetup open --key-file - UUID=$uuid ceph-osd-$uuid
+        head -n 1 /dev/mapper/ceph-osd-$uuid"#;
+    assert_eq!(servers.on(2, open), "bluestore block device");
+}
+
+fn set_up(servers: &StockServers) {
+    // The first attempt fails when its disk is already encrypted and formatted.
+    let first = format!("{SETUP} --address {NETWORK}.1");
+    let failure =
+        servers.on(1, &format!(": >/var/lib/ceph/osd/ceph-0; ! {first} 2>&1; rm /var/lib/ceph/osd/ceph-0"));
+    assert!(failure.contains("/var/lib/ceph/osd/ceph-0"), "{failure}");
+    let output = servers.on(1, &format!("{first} 2>&1"));
+    assert!(!output.contains("clear text"), "{output}");
+    servers.log_progress("the first server has an encrypted disk");
+    let token = servers.on(1, "rempart-agent ceph token");
+    servers.on(2, &format!("echo {token} | {SETUP} --address {NETWORK}.2 --join -"));
+    servers.log_progress("the second server has joined Ceph");
+}
