@@ -5,6 +5,10 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
+/// A small request spends a tenth of its time in the system's allocator.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Serves S3 in front of a Ceph Object Gateway, and refuses the calls that it would get wrong.
 ///
 /// rempart-agent ceph gateway writes its settings and starts it.

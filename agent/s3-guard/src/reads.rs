@@ -2,9 +2,11 @@
 
 use bytes::Bytes;
 use http::{HeaderValue, Method, Response, StatusCode, header};
+use hyper::body::Body as _;
 
 use crate::error::Result;
-use crate::gateway::{Body, Gateway, GatewayRequest, header_text, header_value};
+use crate::gateway::{self, Body, Gateway, GatewayRequest, header_text, header_value, whole};
+use crate::payload::SMALL_BYTES;
 
 /// Passes a read on. `if_range` is the client's header of that name.
 pub(crate) async fn read(
@@ -39,9 +41,17 @@ pub(crate) async fn read(
     let is_partial =
         matches!(response.status(), StatusCode::PARTIAL_CONTENT | StatusCode::RANGE_NOT_SATISFIABLE);
     if !is_partial || if_range.is_none_or(is_same_object) {
-        return Ok(response);
+        return in_one_piece(response).await;
     }
     // The client holds the beginning of another object, so it needs all of this one.
     request.headers.remove(header::RANGE);
     gateway.relay(&request, Bytes::new()).await
+}
+
+/// Waits for the body of a small response. The gateway sends it after the headers, which would cost a second TLS record and packet.
+async fn in_one_piece(response: Response<Body>) -> Result<Response<Body>> {
+    if response.body().size_hint().exact().is_some_and(|length| (1..=SMALL_BYTES).contains(&length)) {
+        return Ok(gateway::read(response).await?.map(whole));
+    }
+    Ok(response)
 }

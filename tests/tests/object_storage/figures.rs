@@ -34,7 +34,10 @@ async fn requests_with_and_without_the_guard() {
     let authority = fixture.gateway_spec["caCertificate"].as_str().expect("an authority");
     let authority = reqwest::Certificate::from_pem(authority.as_bytes()).expect("a certificate");
     let http = reqwest::Client::builder().no_proxy().tls_certs_only([authority]).build().expect("a client");
-    // The lab's daemon for the admin API also serves S3, without a guard.
+    // The lab's daemon for the admin API also serves S3, without a guard. It logs no requests, so neither may the other one.
+    for option in ["debug_rgw", "debug_rgw_access"] {
+        fixture.ceph.run("ceph", &["config", "set", "client.rgw", option, "0/0"]).expect("set");
+    }
     let endpoints = [&fixture.gateway_spec["adminEndpoints"][0], &fixture.gateway_spec["endpoint"]];
     for (bytes, clients, count) in [(4 << 10, 1, 300), (4 << 10, 8, 60), (64 << 20, 1, 1), (8 << 20, 8, 1)] {
         let body = Bytes::from(vec![7; bytes]);

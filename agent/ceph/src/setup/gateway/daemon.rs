@@ -36,6 +36,8 @@ impl Daemon {
                 ("rgw_relaxed_region_enforcement", "true"),
                 ("rgw_trust_forwarded_https", "true"),
                 ("rgw_remote_addr_param", "HTTP_X_FORWARDED_FOR"),
+                // By default, it also formats debug messages that it only keeps in memory, which slows small requests down by a third.
+                ("debug_rgw", "1/1"),
             ],
         }
     }
