@@ -112,13 +112,16 @@ impl AccountPart {
     /// Plans the change from `prior`, if any, to `config`.
     ///
     /// # Errors
-    /// When the account is not a valid reference.
+    /// When the account or the name is invalid.
     pub fn plan(
         self,
         session: &Session,
         prior: Option<&Object>,
         config: &Object,
     ) -> Result<Plan, Diagnostic> {
+        if self == AccountPart::Bucket {
+            bucket::check_name(config)?;
+        }
         let mut plan = Plan::default();
         for attribute in self.attributes() {
             let name = attribute.name.as_str();
@@ -165,10 +168,16 @@ impl AccountPart {
         }
     }
 
-    /// Returns the warnings for a plan that destroys or replaces `prior`.
-    pub async fn warn_of_deletion(self, session: &Session, prior: &Object) -> Option<Diagnostic> {
+    /// Checks a plan that destroys `prior`, or replaces it by `successor`. Returns a warning or an error.
+    pub async fn check_deletion(
+        self,
+        session: &Session,
+        prior: &Object,
+        successor: Option<&Object>,
+    ) -> Option<Diagnostic> {
         let located = self.locate(session, prior).ok().filter(|_| self == AccountPart::Bucket)?;
-        bucket::warn_of_objects(&located, prior).await
+        let successor = successor.map(|planned| (self.locate(session, planned).ok(), planned));
+        bucket::check_deletion(&located, prior, successor).await.unwrap_or_else(Some)
     }
 
     /// Reads the resource; returns none if it is gone.

@@ -2,10 +2,12 @@
 //!
 //! Invariant: objects are deleted only if the state has `force_destroy`, so it must have been applied before the destroy.
 
-use rempart_api::object_storage::{Bucket, CreateBucket};
+use std::net::Ipv4Addr;
+
+use rempart_api::object_storage::{Bucket, CreateBucket, is_bucket_name};
 
 use super::{Located, flag, is_set, text};
-use crate::diagnostics::warning;
+use crate::diagnostics::{at, error, warning};
 use crate::lifecycle::Outcome;
 use crate::protocol::Diagnostic;
 use crate::schema::{Attribute, Presence, Type};
@@ -56,22 +58,53 @@ pub(super) async fn create(located: &Located<'_>, planned: &Object) -> Result<()
     created.map_err(|failure| located.failure("create", &failure))
 }
 
-/// Tells what will become of the objects, since the plan shows only the bucket.
-///
-/// Without `force_destroy` this is no error, because another resource of the same plan may delete the objects first.
-pub(super) async fn warn_of_objects(located: &Located<'_>, prior: &Object) -> Option<Diagnostic> {
-    let objects = get(located).await.ok()??.objects;
-    if objects == 0 {
-        return None;
-    }
+/// Refuses an invalid name in the plan, because a replacement deletes the old bucket before the server sees the new one.
+pub(super) fn check_name(config: &Object) -> Result<(), Diagnostic> {
+    let Some(name) =
+        text(config, "name").filter(|name| !is_bucket_name(name) || name.parse::<Ipv4Addr>().is_ok())
+    else {
+        return Ok(());
+    };
+    let detail = "Use 3 to 63 lower-case letters, digits, hyphens and dots. Begin and end with a letter or digit, and use no IP address.";
+    Err(at("name", error(format!("Invalid bucket name {name:?}"), detail)))
+}
+
+/// Returns a warning of what will become of the objects, since the plan shows only the bucket. A `successor` is the planned state of a
+/// replacement, with its location if that is known.
+pub(super) async fn check_deletion(
+    located: &Located<'_>,
+    prior: &Object,
+    successor: Option<(Option<Located<'_>>, &Object)>,
+) -> Result<Option<Diagnostic>, Diagnostic> {
+    let objects = get(located).await?.map_or(0, |bucket| bucket.objects);
     let bucket = located.describe();
-    Some(if is_set(prior, FORCE_DESTROY) {
-        let detail = format!("It has force_destroy. Objects that cannot be recovered afterwards: {objects}.");
-        warning(format!("This plan deletes the objects in {bucket}"), detail)
-    } else {
+    if objects == 0 {
+        return Ok(None);
+    }
+    if !is_set(prior, FORCE_DESTROY) {
+        // This is no error, because another resource of the same plan may delete the objects first.
         let detail = format!("Its deletion will fail unless it is empty by then. {FORCE_HINT}");
-        warning(format!("The {bucket} is not empty"), detail)
-    })
+        return Ok(Some(warning(format!("The {bucket} is not empty"), detail)));
+    }
+    if let Some((new, planned)) = successor {
+        let refusal =
+            |detail: String| Err(error(format!("Replacing the {bucket} would delete its objects"), detail));
+        if !is_set(planned, FORCE_DESTROY) {
+            return refusal(
+                "The state still has force_destroy. Turn that off in an apply of its own first.".to_owned(),
+            );
+        }
+        if let Some(new) = new.filter(|new| (&new.account, &new.name) != (&located.account, &located.name))
+            && get(&new).await?.is_some()
+        {
+            return refusal(format!(
+                "It would then fail, because the {} exists. Choose another name.",
+                new.describe()
+            ));
+        }
+    }
+    let detail = format!("It has force_destroy. Objects that cannot be recovered afterwards: {objects}.");
+    Ok(Some(warning(format!("This plan deletes the objects in {bucket}"), detail)))
 }
 
 pub(super) async fn delete(located: &Located<'_>, prior: &Object) -> Result<(), Diagnostic> {

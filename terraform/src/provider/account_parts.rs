@@ -22,20 +22,21 @@ impl Provider {
         let prior = decode_object(request.prior_state.as_ref())?;
         let mut response =
             PlanResponse { planned_state: request.proposed_new_state, ..PlanResponse::default() };
-        let config = decode_object(request.config.as_ref())?;
-        let is_destroyed = config.is_none();
-        match config.map(|config| part.plan(session, prior.as_ref(), &config)) {
-            Some(Ok(plan)) => {
-                response.planned_state = encode_object(Some(plan.state));
-                response.requires_replace = plan.replacing;
+        let mut successor = None;
+        if let Some(config) = decode_object(request.config.as_ref())? {
+            let plan = match part.plan(session, prior.as_ref(), &config) {
+                Ok(plan) => plan,
+                Err(fault) => return Ok(PlanResponse { diagnostics: vec![fault], ..response }),
+            };
+            response.planned_state = encode_object(Some(plan.state.clone()));
+            response.requires_replace = plan.replacing;
+            if response.requires_replace.is_empty() {
+                return Ok(response);
             }
-            Some(Err(fault)) => response.diagnostics.push(fault),
-            None => {}
+            successor = Some(plan.state);
         }
-        if let Some(prior) = &prior
-            && (is_destroyed || !response.requires_replace.is_empty())
-        {
-            response.diagnostics.extend(part.warn_of_deletion(session, prior).await);
+        if let Some(prior) = &prior {
+            response.diagnostics.extend(part.check_deletion(session, prior, successor.as_ref()).await);
         }
         Ok(response)
     }

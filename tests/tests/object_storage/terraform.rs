@@ -73,6 +73,21 @@ async fn bucket_loses_its_objects_only_to_an_applied_force_destroy() {
     cli.succeeds("apply -auto-approve");
     assert_eq!(boto3(&reader, &["buckets()"]), ["InvalidAccessKeyId"], "it was replaced with the bucket");
 
+    // A replacement that must fail, or that contradicts its configuration, ends before it has deleted anything.
+    fixture.rempart("s3 create-bucket assets taken");
+    let forced = "\"photos\"\nforce_destroy = true";
+    for (change, expected) in [
+        ("\"Bad_Name\"\nforce_destroy = true", "Invalid bucket name"),
+        ("\"taken\"\nforce_destroy = true", "Choose another name"),
+        ("\"images\"", "still has force_destroy"),
+    ] {
+        cli.edit(forced, change);
+        cli.fails("apply -auto-approve", expected);
+        cli.edit(change, forced);
+    }
+    assert_eq!(boto3(&main, &["size('photos', 'a')"]), ["5"]);
+    fixture.rempart("s3 delete-bucket assets taken");
+
     existing_bucket_is_imported_and_keeps_its_lock(&fixture, &cli, &main);
     let destroyed = cli.succeeds("destroy -auto-approve");
     assert!(destroyed.contains("This plan deletes the objects in bucket \"photos\""), "{destroyed}");
