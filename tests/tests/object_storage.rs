@@ -189,6 +189,8 @@ async fn accounts_are_isolated_and_lose_objects_only_to_a_purge() {
     assert_eq!(boto3(&new, &["put('vault', 'deed', ObjectLockLegalHoldStatus='ON')"]), ["stored"]);
     fixture.fails("alice", "s3 purge assets --yes", "bucket vault has object lock");
     fixture.fails("alice", "s3 purge-bucket assets vault --yes", "bucket vault has object lock");
+    fixture.fails("alice", "s3 create-key assets Bad_Name", "NAME: must have");
+    fixture.fails("alice", "s3 settings assets --key none", "rempart s3 keys assets");
     fixture.fails("alice", "s3 create-key assets app --bucket fotos", "create the bucket first");
     fixture.rempart("s3 purge-bucket assets copies --yes");
     let release = [
@@ -197,6 +199,13 @@ async fn accounts_are_isolated_and_lose_objects_only_to_a_purge() {
         "s3.delete_object(Bucket='vault', Key='deed', VersionId=s3.head_object(Bucket='vault', Key='deed')['VersionId']) and 1",
     ];
     assert_eq!(boto3(&new, &release), ["9000000", "1", "1"]);
+    // Only the gateway notices a delete marker. Its refusal must not look like a deletion in the audit trail.
+    fixture.rempart("s3 create-bucket assets markers --object-lock");
+    assert_eq!(boto3(&new, &["s3.delete_object(Bucket='markers', Key='a')['DeleteMarker']"]), ["True"]);
+    fixture.fails("alice", "s3 delete-bucket assets markers", "delete markers");
+    let unmark = "s3.delete_object(Bucket='markers', Key='a', VersionId=s3.list_object_versions(Bucket='markers')['DeleteMarkers'][0]['VersionId']) and 1";
+    assert_eq!(boto3(&new, &[unmark]), ["1"]);
+    assert!(fixture.rempart("audit").contains(key_of(&own)));
     fixture.rempart("s3 purge assets --yes");
     assert!(!fixture.users().contains(owner));
     fixture.assert_not_stored(&[
@@ -222,7 +231,12 @@ async fn accounts_are_isolated_and_lose_objects_only_to_a_purge() {
     };
     assert_eq!(
         Vec::from_iter(changes("acme")),
-        ["alice create-bucket photos", "alice create-bucket vault", "alice purge-bucket copies"]
+        [
+            "alice create-bucket markers",
+            "alice create-bucket photos",
+            "alice create-bucket vault",
+            "alice purge-bucket copies"
+        ]
     );
     assert_eq!(Vec::from_iter(changes("globex")), ["alice delete-bucket photos"]);
     fixture.rempart("s3 delete assets --yes --tenant globex");

@@ -198,6 +198,11 @@ impl Call {
                     "this server-side encryption in {}; remove the setting, or encrypt in the client",
                     self.name
                 )));
+            } else if name == "x-amz-tagging" {
+                return Err(S3Error::unsupported(&format!(
+                    "tags in {}; set them afterwards, and give aws s3 cp the option --copy-props metadata-directive",
+                    self.name
+                )));
             } else if !self.may_drop(name.as_str(), &value) {
                 return Err(S3Error::unsupported(&format!("the header {name} in {}", self.name)));
             }

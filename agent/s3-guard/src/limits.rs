@@ -13,7 +13,7 @@
 use http::Method;
 
 use crate::calls::Call;
-use crate::calls::table::{CREATE_BUCKET, LIST_BUCKETS, PUT_LEGAL_HOLD};
+use crate::calls::table::{CREATE_BUCKET, LIST_BUCKETS, PUT_LEGAL_HOLD, PUT_RETENTION};
 use crate::copies;
 use crate::error::{Result, S3Error};
 use crate::gateway::{Gateway, GatewayRequest};
@@ -56,13 +56,16 @@ pub(crate) async fn check(
             "This access key cannot create, change or delete buckets. Use the account's main key.".to_owned(),
         );
     }
-    // Otherwise a stolen key could delete locked objects.
+    // A stolen key could otherwise delete locked objects, or fill the account with objects that nobody can ever delete.
     let bypass = request.headers.get("x-amz-bypass-governance-retention");
-    if call.name == PUT_LEGAL_HOLD || bypass.is_some_and(|value| value != "false") {
-        return denied(
-            "This access key cannot change legal holds or bypass retention. Use the account's main key."
-                .to_owned(),
-        );
+    let sets_lock = request.headers.keys().any(|name| name.as_str().starts_with("x-amz-object-lock-"));
+    if [PUT_LEGAL_HOLD, PUT_RETENTION].contains(&call.name)
+        || sets_lock
+        || bypass.is_some_and(|value| value != "false")
+    {
+        let message = "This access key cannot set or lift the locks of objects. Give the bucket a default retention, or use the \
+                       account's main key.";
+        return denied(message.to_owned());
     }
     Ok(())
 }

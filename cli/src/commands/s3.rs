@@ -3,12 +3,14 @@
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 
+use clap::builder::NonEmptyStringValueParser;
+use rempart_api::client::ClientError;
 use rempart_api::object_storage::{
     Bucket, CreateAccessKey, CreateBucket, ObjectStorageAccountStatus, PurgeAccount, RevokeAccessKey,
     RotateAccessKey,
 };
 use rempart_api::workflow::Workflow;
-use rempart_api::{Kind, ResourceView, Urn};
+use rempart_api::{ErrorCode, Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use crate::commands::change::{merge_fields, update_fields};
@@ -64,7 +66,7 @@ Examples: rempart s3 create-key assets website --bucket photos
         #[command(flatten)]
         account: Account,
         /// Name of the key
-        #[arg(value_name = "NAME")]
+        #[arg(id = "name", value_name = "NAME")]
         key: String,
         /// Limit the key to this bucket
         #[arg(long)]
@@ -87,6 +89,7 @@ Examples: rempart s3 create-key assets website --bucket photos
         #[command(flatten)]
         account: Account,
         /// The access key or its name, as `keys` lists them
+        #[arg(id = "access_key", value_name = "KEY")]
         key: String,
         #[command(flatten)]
         wait_options: WaitOptions,
@@ -98,7 +101,7 @@ Examples: rempart s3 create-key assets website --bucket photos
         #[command(flatten)]
         account: Account,
         /// Name of the bucket
-        #[arg(value_name = "NAME")]
+        #[arg(id = "name", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
         bucket: String,
         /// Enable versioning and object lock, which cannot be turned off again
         #[arg(long)]
@@ -109,7 +112,7 @@ Examples: rempart s3 create-key assets website --bucket photos
         #[command(flatten)]
         account: Account,
         /// Name of the bucket
-        #[arg(value_name = "NAME")]
+        #[arg(id = "name", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
         bucket: String,
     },
     /// Delete a bucket with all its objects
@@ -117,7 +120,7 @@ Examples: rempart s3 create-key assets website --bucket photos
         #[command(flatten)]
         account: Account,
         /// Name of the bucket
-        #[arg(value_name = "NAME")]
+        #[arg(id = "name", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
         bucket: String,
         /// Do not ask for confirmation
         #[arg(long, short)]
@@ -141,7 +144,7 @@ Examples: rempart s3 create-key assets website --bucket photos
 #[derive(Debug, clap::Args)]
 pub(crate) struct Account {
     /// Name of the account
-    #[arg(value_name = "ACCOUNT", value_parser = argument::target)]
+    #[arg(id = "account", value_name = "ACCOUNT", value_parser = argument::target)]
     name: String,
 }
 
@@ -237,9 +240,9 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
             } else {
                 "Revoked the key."
             });
-            if status(&view)?.keys.is_empty() {
+            if status(&view)?.keys.iter().all(|key| key.limits.is_some()) {
                 session.screen.note(&format!(
-                    "No client can use the account now. To get a new key: rempart s3 rotate-key {}",
+                    "The account has no main key now. To get a new one: rempart s3 rotate-key {}",
                     urn.name()
                 ));
             }
@@ -261,16 +264,16 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
             let created = session.client.create_bucket(&urn, &request).await;
             created.map_err(|error| session.failure("create a bucket in", &urn, &error))?;
             session.screen.note(&format!("Created bucket {bucket} in {}.", full_name(&urn)));
+            if *object_lock {
+                session.screen.note("No object is locked until you set a default retention: aws s3api put-object-lock-configuration");
+            }
             output::for_scripts(session.screen, &request)
         }
         Command::DeleteBucket { account, bucket } => {
             let urn = urn_of(account)?;
             let deleted = session.client.delete_bucket(&urn, bucket).await;
-            deleted.map_err(|error| {
-                let failure = session.failure("delete a bucket of", &urn, &error);
-                let hint = format!("To list its buckets: rempart s3 buckets {}", urn.name());
-                if error.status() == Some(404) { failure.next(hint) } else { failure }
-            })?;
+            deleted
+                .map_err(|error| failure_of_part(session, "delete a bucket of", &urn, "buckets", &error))?;
             session.screen.note(&format!("Deleted bucket {bucket} of {}.", full_name(&urn)));
             output::for_scripts(session.screen, &json!({ "name": bucket }))
         }
@@ -289,6 +292,25 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
             await_purge(session, &urn, *wait_options).await
         }
     }
+}
+
+/// Converts the error of a call on one of an account's `parts`, which are `buckets` or `keys`.
+fn failure_of_part(
+    session: &Session<'_>,
+    verb: &str,
+    urn: &Urn,
+    parts: &str,
+    error: &ClientError,
+) -> Failure {
+    let is_account_missing = matches!(
+        error.code(),
+        Some(ErrorCode::NotFound | ErrorCode::ParentNotFound | ErrorCode::UnknownRoute)
+    );
+    if error.status() != Some(404) || is_account_missing {
+        return session.failure(verb, urn, error);
+    }
+    Failure::of_resource(verb, urn, error)
+        .next(format!("To list its {parts}: rempart s3 {parts} {}", urn.name()))
 }
 
 fn status(view: &ResourceView) -> Result<ObjectStorageAccountStatus> {
@@ -373,7 +395,8 @@ async fn print_settings(
 ) -> Result<()> {
     let path = authority_path.map_or_else(|| own_authority_path(session), |path| Ok(path.into()))?;
     let settings = session.client.s3_client_settings(urn, key, Some(&path.to_string_lossy())).await;
-    let settings = settings.map_err(|error| session.failure("get the settings of", urn, &error))?;
+    let settings =
+        settings.map_err(|error| failure_of_part(session, "get the settings of", urn, "keys", &error))?;
     if let (Some(authority), None) = (&settings.ca_certificate, authority_path) {
         config::write_private(&path, authority)?;
     }
@@ -392,7 +415,7 @@ async fn print_settings(
 }
 
 async fn purge_bucket(session: &Session<'_>, urn: &Urn, name: &str, is_confirmed: bool) -> Result<()> {
-    let failure = |error| session.failure("purge a bucket of", urn, &error);
+    let failure = |error| failure_of_part(session, "purge a bucket of", urn, "buckets", &error);
     let bucket = session.client.bucket(urn, name).await.map_err(failure)?;
     let size = quantity::bytes(bucket.bytes);
     let question =

@@ -13,7 +13,7 @@ use super::problem::ApiError;
 use super::route::no_route;
 use super::users::read_json;
 use super::{caller, uncached};
-use crate::service::Caller;
+use crate::service::{Caller, Fault, ServiceError};
 
 #[derive(Deserialize)]
 struct AccountPath {
@@ -50,6 +50,14 @@ async fn target(
     Ok((caller, Urn::in_workspace(Kind::ObjectStorageAccount, &tenant, &workspace, &account), bucket))
 }
 
+/// Runs a change even if its client disconnects, which could otherwise keep it out of the audit trail.
+async fn to_the_end(
+    change: impl Future<Output = Result<StatusCode, ServiceError>> + Send + 'static,
+) -> HttpResult {
+    let ended = tokio::spawn(change).await.unwrap_or(Err(ServiceError::Fault(Fault::ObjectGateway)));
+    Ok(ended?.into_response())
+}
+
 pub(super) async fn list_buckets(context: RequestContext, mut request: HttpRequest) -> HttpResult {
     let (caller, urn, _) = target(&context, &mut request).await?;
     Ok(uncached(context.settings.service.list_buckets(&caller, &urn).await?))
@@ -67,20 +75,26 @@ pub(super) async fn create_bucket(context: RequestContext, mut request: HttpRequ
     service.sync_as(&caller, |state| state.is_allowed(&caller.subject, &urn, VerbSet::PUT)).await?;
     let (head, body) = request.into_parts();
     let bucket: CreateBucket = read_json(&head.headers, body).await?;
-    service.create_bucket(context.id, &caller, &urn, &bucket).await?;
-    Ok(StatusCode::NO_CONTENT.into_response())
+    to_the_end(async move {
+        context.settings.service.create_bucket(context.id, &caller, &urn, &bucket).await?;
+        Ok(StatusCode::NO_CONTENT)
+    })
+    .await
 }
 
 pub(super) async fn delete_bucket(context: RequestContext, mut request: HttpRequest) -> HttpResult {
     let (caller, urn, bucket) = target(&context, &mut request).await?;
     let DeletionQuery { purge } = parameters(request.uri())?;
-    let service = &context.settings.service;
-    if !purge {
-        service.delete_bucket(context.id, &caller, &urn, &bucket).await?;
-    } else if !service.purge_bucket(context.id, &caller, &urn, &bucket).await? {
-        return Ok(StatusCode::ACCEPTED.into_response());
-    }
-    Ok(StatusCode::NO_CONTENT.into_response())
+    to_the_end(async move {
+        let service = &context.settings.service;
+        if !purge {
+            service.delete_bucket(context.id, &caller, &urn, &bucket).await?;
+        } else if !service.purge_bucket(context.id, &caller, &urn, &bucket).await? {
+            return Ok(StatusCode::ACCEPTED);
+        }
+        Ok(StatusCode::NO_CONTENT)
+    })
+    .await
 }
 
 pub(super) async fn show_client_settings(context: RequestContext, mut request: HttpRequest) -> HttpResult {

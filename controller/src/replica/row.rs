@@ -6,8 +6,9 @@ use rempart_api::Kind;
 use rempart_api::session::SessionClient;
 use rempart_api::user::SUBJECT_PREFIX;
 use rempart_model::{
-    ApplyResult, AuditCommand, BatchOrigin, BillingCommand, Command, Envelope, FailoverStep, MemberEvent,
-    NetworkCommand, Object, RefusedCall, ReplicaIntent, SessionCommand, State, UserEvent, audit_changes,
+    ApplyResult, AuditCommand, BatchOrigin, BatchStep, BillingCommand, ClusterVersion, Command, Envelope,
+    FailoverStep, MemberEvent, NetworkCommand, Object, RefusedCall, ReplicaIntent, SessionCommand, State,
+    UserEvent, audit_changes,
 };
 
 use super::to_text;
@@ -62,12 +63,9 @@ pub(super) fn audit_rows(
                 BatchOrigin::Workflow { name, urn } => Some((name.as_str(), urn)),
                 BatchOrigin::Client | BatchOrigin::Composite(_) => None,
             };
-            let steps = batch
-                .steps
-                .iter()
-                .map(|step| (step.action(), step.urn()))
-                .filter(|step| Some(*step) != workflow);
-            workflow.into_iter().chain(steps).map(|(action, urn)| (action, urn.to_string())).collect()
+            let workflow = workflow.map(|(name, urn)| (name, urn.to_string()));
+            let steps = batch.steps.iter().map(|step| (step.action(), subject_of(step, state)));
+            workflow.clone().into_iter().chain(steps.filter(|step| Some(step) != workflow.as_ref())).collect()
         }
         // The tenants in which an account has permissions learn of everything that gives it to someone without a passkey.
         Command::User(command)
@@ -123,6 +121,20 @@ pub(super) fn audit_rows(
         subject,
     };
     actions.into_iter().zip(0..).map(row).collect()
+}
+
+/// Returns the subject of a step of a batch.
+fn subject_of(step: &BatchStep, state: &State) -> String {
+    match step {
+        _ if state.core().version < ClusterVersion::WITH_LIMITED_KEYS => step.urn().to_string(),
+        BatchStep::AddAccessKey { urn, key, limits: Some(limits) } => {
+            format!("key {}, {key}: {urn}", limits.name)
+        }
+        BatchStep::AddAccessKey { urn, key, .. } | BatchStep::RevokeAccessKey { urn, key } => {
+            format!("key {key}: {urn}")
+        }
+        _ => step.urn().to_string(),
+    }
 }
 
 /// Returns the rows that a controller has asked for.

@@ -30,7 +30,7 @@ impl From<GatewayError> for ServiceError {
 fn no_key(account: &Urn) -> Refusal {
     Refusal::conflict(message!(
         "s3.no-active-key",
-        "{account} has no access key that works; wait until it is active, or rotate its key to get one"
+        "{account} has no main key that works; wait until it is active, or rotate its key to get one"
     ))
 }
 
@@ -143,10 +143,7 @@ impl Service {
         let detail = account.account_detail().ok_or_else(|| no_key(urn))?;
         let wanted = key.or(detail.current_key()).ok_or_else(|| no_key(urn))?;
         let Some(key) = detail.keys.iter().find(|key| key.is_named(wanted)) else {
-            let why = message!(
-                "s3.no-such-key",
-                "{urn} has no key of that name or ID; list them with rempart s3 keys"
-            );
+            let why = message!("s3.no-such-key", "{urn} has no key of that name or ID");
             return Err(Refusal::new(RefusalClass::NotFound, why).into());
         };
         if !key.active {
@@ -157,6 +154,7 @@ impl Service {
         let suffix = key.limits.as_ref().map(|limits| format!("-{}", limits.name)).unwrap_or_default();
         let name = &format!("{}{suffix}", urn.name());
         let secret_key = &self.inner.sealer.s3_secret_key(account.uid, &key.access_key);
-        S3Connection { gateway, name, access_key: &key.access_key, secret_key }.settings(ca_file)
+        let bucket = key.limits.as_ref().and_then(|limits| limits.bucket.as_deref());
+        S3Connection { gateway, name, access_key: &key.access_key, secret_key, bucket }.settings(ca_file)
     }
 }

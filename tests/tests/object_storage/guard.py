@@ -471,16 +471,22 @@ class LimitedKeys(InBucket):
         ]:
             self.assertEqual(outcome(call, **arguments), "AccessDenied", call)
 
-    def test_writing_key_changes_no_bucket_and_lifts_no_lock(self):
+    def test_writing_key_changes_no_bucket_and_no_lock(self):
         writer, bucket = client(key="WRITER_KEY"), {"Bucket": self.bucket}
         self.assertEqual(outcome(writer.create_bucket, **bucket), "BucketAlreadyOwnedByYou")
-        until = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=1)
-        stored = writer.put_object(**self.own, ObjectLockMode="GOVERNANCE", ObjectLockRetainUntilDate=until)
+        rule = {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}
+        s3.put_object_lock_configuration(
+            Bucket="photos", ObjectLockConfiguration={"ObjectLockEnabled": "Enabled", "Rule": rule}
+        )
+        stored, until = writer.put_object(**self.own), datetime.datetime(2099, 1, 1, tzinfo=datetime.UTC)
         version = {**self.own, "VersionId": stored["VersionId"]}
         for call, arguments in [
             (writer.create_bucket, {"Bucket": "by-writer"}),
             (writer.put_bucket_acl, {**bucket, "ACL": "public-read"}),
             (writer.delete_bucket_policy, bucket),
+            (writer.put_object, {**self.own, "ObjectLockMode": "COMPLIANCE", "ObjectLockRetainUntilDate": until}),
+            (writer.put_object_retention, {**version, "Retention": {"Mode": "GOVERNANCE", "RetainUntilDate": until}}),
+            (writer.delete_object, version),
             (writer.delete_object, {**version, "BypassGovernanceRetention": True}),
             (writer.put_object_legal_hold, {**version, "LegalHold": {"Status": "OFF"}}),
         ]:

@@ -52,7 +52,7 @@ export const en = {
   tooManyKeys: "An account has at most two main keys. Revoke one first.",
   revokeTitle: (key: string) => `Revoke ${key}?`,
   revokeHint: "Clients that use this key lose their access. This cannot be undone.",
-  lastKeyWarning: "The account has no other active key. No client can use it until it has a new one.",
+  lastKeyWarning: "The account has no other main key. Until it has a new one, only limited keys work, and no bucket can be created.",
 
   clientSettings: "Client settings",
   settingsHint: "Ready-made settings for S3 clients, with the secret of the main key or of a limited key.",
@@ -123,7 +123,7 @@ export const fr: typeof en = {
   tooManyKeys: "Un compte ne peut avoir que deux clés principales. Révoquez-en une d’abord.",
   revokeTitle: (key) => `Révoquer ${key} ?`,
   revokeHint: "Les clients qui utilisent cette clé perdront leur accès. Cette action est irréversible.",
-  lastKeyWarning: "Le compte n’a pas d’autre clé active. Aucun client ne pourra l’utiliser avant la création d’une nouvelle clé.",
+  lastKeyWarning: "Le compte n’a pas d’autre clé principale. D’ici à son renouvellement, seules les clés restreintes fonctionneront et aucun bucket ne pourra être créé.",
 
   clientSettings: "Configuration des clients",
   settingsHint: "Configurations prêtes à l’emploi pour les clients S3, avec le secret de la clé principale ou d’une clé restreinte.",

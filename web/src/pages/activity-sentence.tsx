@@ -59,14 +59,14 @@ function Sentence({ entry, change: { action, resource } }: { entry: AuditEntry; 
       </div>
     );
   const withObject = (object: string) => named(t.contract(`${start} ${t.theKind(nounOf(object))}`), object);
-  const bucket = /^bucket ([^:]+): /.exec(entry.subject)?.[1];
+  const part = /^(?:bucket|key) ([^:]+): /.exec(entry.subject)?.[1];
   // Sign-ins and plans are recorded against the region.
   const hasNoObject = WITHOUT_OBJECT.includes(action) || Boolean(purpose && ref?.startsWith("seca.region/"));
   return (
     <div title={entry.subject}>
       {hasNoObject ? start : ref ? withObject(resource ?? ref) : `${start} ${forPeople(entry.subject)}`}{" "}
       {resource && ref && named(t.holder(action, nounOf(ref)), ref)}
-      {bucket && `(${bucket})`}
+      {part && `(${part})`}
     </div>
   );
 }

@@ -87,6 +87,7 @@ pub(crate) const COPY_PART: &str = "UploadPartCopy";
 pub(crate) const GET_LIFECYCLE: &str = "GetBucketLifecycleConfiguration";
 pub(crate) const PUT_LIFECYCLE: &str = "PutBucketLifecycleConfiguration";
 pub(crate) const PUT_LEGAL_HOLD: &str = "PutObjectLegalHold";
+pub(crate) const PUT_RETENTION: &str = "PutObjectRetention";
 pub(crate) const COPY_OBJECT: &str = "CopyObject";
 
 /// A request is the first call that has its level, method and selector.
@@ -172,7 +173,7 @@ pub(super) static CALLS: &[Call] = &[
         .parameters(VERSION)
         .content(Document(&["LegalHold", "Status"])),
     Call::new("GetObjectRetention", Key, "GET", "retention").parameters(VERSION),
-    Call::new("PutObjectRetention", Key, "PUT", "retention")
+    Call::new(PUT_RETENTION, Key, "PUT", "retention")
         .parameters(VERSION)
         .headers(&[BYPASS])
         .content(Document(&["Mode", "RetainUntilDate", "Retention"])),

@@ -271,8 +271,8 @@ impl ClusterVersion {
     pub const WITH_AUDITED_BUCKETS: ClusterVersion = ClusterVersion(7);
     /// The first version that notifies tenants of S3 accounts that are nearly full.
     pub(crate) const WITH_QUOTA_WARNINGS: ClusterVersion = ClusterVersion(7);
-    /// The first version in which S3 accounts can have limited keys.
-    pub(crate) const WITH_LIMITED_KEYS: ClusterVersion = ClusterVersion(7);
+    /// The first version in which S3 accounts can have limited keys, and the audit trail names their keys.
+    pub const WITH_LIMITED_KEYS: ClusterVersion = ClusterVersion(7);
 
     /// Returns the next version.
     #[must_use]

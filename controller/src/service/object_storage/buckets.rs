@@ -27,7 +27,7 @@ async fn find(gateway: &ObjectGateway, account: &Object, name: &str) -> Result<G
 }
 
 impl Service {
-    /// Records a change of a bucket before it is made, so that no failure can keep it out of the audit trail.
+    /// Records a change of a bucket. Only the gateway knows whether it accepts one, so this follows its answer.
     async fn audit_bucket(
         &self,
         request_id: Uuid,
@@ -35,20 +35,21 @@ impl Service {
         action: &str,
         account: &Urn,
         bucket: &str,
-    ) -> Result<(), ServiceError> {
+    ) {
         tracing::info!(target: "audit", %request_id, %account, bucket, subject = caller.subject, action);
         if self.inner.replica.state().core().version < ClusterVersion::WITH_AUDITED_BUCKETS {
-            return Ok(());
+            return;
         }
-        let (actor, action, bucket) = (caller.subject.clone(), action.to_owned(), bucket.to_owned());
-        self.record_audit(AuditCommand::Bucket(BucketCall {
+        let call = BucketCall {
             request_id,
-            actor,
-            action,
+            actor: caller.subject.clone(),
+            action: action.to_owned(),
             account: account.clone(),
-            bucket,
-        }))
-        .await
+            bucket: bucket.to_owned(),
+        };
+        if let Err(error) = self.record_audit(AuditCommand::Bucket(call)).await {
+            tracing::error!(%request_id, ?error, "failed to add the change of a bucket to the audit trail");
+        }
     }
 
     pub(crate) async fn list_buckets(&self, caller: &Caller, urn: &Urn) -> Result<BucketList, ServiceError> {
@@ -99,7 +100,6 @@ impl Service {
         }
         let key =
             account.account_detail().and_then(|detail| detail.current_key()).ok_or_else(|| no_key(urn))?;
-        self.audit_bucket(request_id, caller, "create-bucket", urn, name).await?;
         Box::pin(gateway.create_bucket(account.uid, key, bucket)).await.map_err(|error| match error.code() {
             "InvalidBucketName" | "MethodNotAllowed" => invalid().into(),
             "TooManyBuckets" => Refusal::conflict(message!(
@@ -107,8 +107,10 @@ impl Service {
                 "the account has reached its limit of buckets; delete one, or raise the limit (rempart s3 set --max-buckets)"
             ))
             .into(),
-            _ => error.into(),
-        })
+            _ => ServiceError::from(error),
+        })?;
+        self.audit_bucket(request_id, caller, "create-bucket", urn, name).await;
+        Ok(())
     }
 
     /// Deletes an empty bucket.
@@ -123,15 +125,13 @@ impl Service {
         let gateway = self.inner.gateways.get(&state)?;
         let bucket = find(&gateway, &account, name).await?;
         // The gateway would also delete a bucket that has only the parts of unfinished uploads.
-        if bucket.summary().objects == 0 {
-            self.audit_bucket(request_id, caller, "delete-bucket", urn, name).await?;
-            if Box::pin(gateway.delete_if_empty(&bucket)).await? {
-                return Ok(());
-            }
+        if bucket.summary().objects == 0 && Box::pin(gateway.delete_if_empty(&bucket)).await? {
+            self.audit_bucket(request_id, caller, "delete-bucket", urn, name).await;
+            return Ok(());
         }
         let why = message!(
             "s3.bucket-not-empty",
-            "bucket {name} is not empty; delete its objects, their old versions and any unfinished uploads with an S3 client first"
+            "bucket {name} is not empty; delete its objects, old versions, delete markers and unfinished uploads first, or purge it (rempart s3 purge-bucket)"
         );
         Err(Refusal::conflict(why).into())
     }
@@ -154,16 +154,18 @@ impl Service {
         let bucket = find(&gateway, &account, name).await?;
         self.inner.replica.state().check_bucket_holds_no_backups(&account, name)?;
         if Box::pin(gateway.has_object_lock(&bucket)).await? {
-            if bucket.summary().objects == 0 {
-                return self.delete_bucket(request_id, caller, urn, name).await.map(|()| true);
+            if bucket.summary().objects == 0 && Box::pin(gateway.delete_if_empty(&bucket)).await? {
+                self.audit_bucket(request_id, caller, "delete-bucket", urn, name).await;
+                return Ok(true);
             }
             let why = message!(
                 "s3.bucket-locked",
-                "bucket {name} has object lock, so it cannot be purged; delete its objects with an S3 client once their locks have ended"
+                "bucket {name} has object lock, so it cannot be purged; delete its objects, versions and delete markers with an S3 client once their locks have ended"
             );
             return Err(Refusal::conflict(why).into());
         }
-        self.audit_bucket(request_id, caller, "purge-bucket", urn, name).await?;
+        // A purge deletes objects from its start, even if it fails later.
+        self.audit_bucket(request_id, caller, "purge-bucket", urn, name).await;
         // The gateway continues without its client, so the turn must outlast the request.
         let purge = tokio::spawn(async move {
             let _turn = turn;

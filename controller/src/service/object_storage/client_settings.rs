@@ -16,11 +16,14 @@ pub(super) struct S3Connection<'a> {
     pub(super) name: &'a str,
     pub(super) access_key: &'a str,
     pub(super) secret_key: &'a str,
+    /// The only bucket that the key reaches.
+    pub(super) bucket: Option<&'a str>,
 }
 
 impl S3Connection<'_> {
     pub(super) fn settings(&self, ca_file: Option<&str>) -> Result<ClientSettings, ServiceError> {
-        let S3Connection { gateway, name, access_key, secret_key } = self;
+        let S3Connection { gateway, name, access_key, secret_key, bucket } = self;
+        let bucket = bucket.unwrap_or("terraform-state");
         let (endpoint, region) = (gateway.endpoint.trim_end_matches('/'), gateway.region());
         let ca_file = ca_file.unwrap_or(DEFAULT_CA_FILE);
         let is_plain = |sign: char| sign.is_alphanumeric() || " /:._-+@~()".contains(sign);
@@ -46,7 +49,7 @@ export AWS_REGION={region} AWS_DEFAULT_REGION={region}
 export AWS_ACCESS_KEY_ID={access_key}
 export AWS_SECRET_ACCESS_KEY={secret_key}
 {}",
-            if_private(format!("export AWS_CA_BUNDLE='{ca_file}'\n"))
+            if_private(format!("export AWS_CA_BUNDLE='{ca_file}' RESTIC_CACERT='{ca_file}'\n"))
         );
         settings.aws = format!(
             "[profile {name}]
@@ -76,7 +79,7 @@ secret_access_key = {secret_key}
             r#"# Create the bucket first, and export the account's environment variables.
 terraform {{
   backend "s3" {{
-    bucket                      = "terraform-state"
+    bucket                      = "{bucket}"
     key                         = "terraform.tfstate"
     endpoints                   = {{ s3 = "{endpoint}" }}
     region                      = "{region}"

@@ -45,24 +45,25 @@ function ClientTabs({ settings }: { settings: ClientSettings }) {
   );
 }
 
-export function ClientSettingsPanel({ view: { status }, view }: { view: ObjectStorageAccount }) {
-  const active = status.keys?.filter((key) => key.active && (key.limits || key.accessKey === status.accessKey)) ?? [];
+export function ClientSettingsPanel({ view }: { view: ObjectStorageAccount }) {
+  const { keys = [], accessKey: mainKey } = view.status;
+  const offered = keys.filter(({ active, limits, accessKey }) => active && (limits || accessKey === mainKey));
+  const [chosen, choose] = useState<string>();
   const [loaded, setLoaded] = useState<ClientSettings>();
   const { busy, problem, run } = useTask();
-  const load = (key: string) =>
-    void run(async () => setLoaded(await get<ClientSettings>(`${accountPath(view, "client-settings")}?key=${encodeURIComponent(key)}`)));
-  // The settings of a key that has been revoked since are not shown.
-  const settings = active.some(({ accessKey }) => accessKey === loaded?.accessKey) ? loaded : undefined;
-  const first = status.accessKey ?? active[0]?.accessKey;
+  // The default is the newest key, so that nobody copies the main key right after creating a limited one.
+  const key = (offered.find(({ accessKey }) => accessKey === chosen) ?? offered.at(-1))?.accessKey;
+  const settings = loaded?.accessKey === key ? loaded : undefined;
+  const load = async () => setLoaded(await get<ClientSettings>(`${accountPath(view, "client-settings")}?key=${key}`));
   const toggle = (
-    <Button busy={busy} disabledReason={!first && t.noActiveKey} onClick={() => (settings || !first ? setLoaded(undefined) : load(first))}>
+    <Button busy={busy} disabledReason={!key && t.noActiveKey} onClick={() => (settings ? setLoaded(undefined) : void run(load))}>
       {settings ? t.hideSettings : t.showSettings}
     </Button>
   );
-  const options = active.map(({ accessKey, limits }) => [accessKey, limits?.name ?? t.mainKey] as const);
+  const options = offered.map(({ accessKey, limits }) => [accessKey, limits?.name ?? t.mainKey] as const);
   return (
     <Section title={t.clientSettings} action={toggle}>
-      {settings && options.length > 1 && <Select label={t.accessKey} value={settings.accessKey} onValue={load} options={options} />}
+      {key && options.length > 1 && <Select label={t.accessKey} value={key} onValue={choose} options={options} />}
       {settings ? <ClientTabs settings={settings} /> : <p>{t.settingsHint}</p>}
       <ErrorNotice>{problem}</ErrorNotice>
     </Section>

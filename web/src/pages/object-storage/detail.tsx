@@ -80,8 +80,7 @@ function Account({ view, scope }: Props) {
       </dl>
       <Buckets view={view} mayChange={mayChange} buckets={buckets} error={error} />
       <AccessKeys view={view} mayChange={mayChange} buckets={buckets} />
-      {/* Settings with an earlier key are discarded, so that nobody copies a key that is about to be revoked. */}
-      {mayChange && <ClientSettingsPanel key={status.accessKey} view={view} />}
+      {mayChange && <ClientSettingsPanel view={view} />}
     </DetailFrame>
   );
 }

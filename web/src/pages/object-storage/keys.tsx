@@ -50,7 +50,9 @@ const RevokeKey = ({ view, revoked: { accessKey, limits } }: { view: ObjectStora
     rempart={accountCommand(view, "revoke-key", accessKey)}
   >
     <p>{t.revokeHint}</p>
-    {!view.status.keys?.some((other) => other.active && other.accessKey !== accessKey) && <p class="notice busy">{t.lastKeyWarning}</p>}
+    {!limits && !view.status.keys?.some((other) => other.active && !other.limits && other.accessKey !== accessKey) && (
+      <p class="notice busy">{t.lastKeyWarning}</p>
+    )}
   </RequestButton>
 );
 
@@ -58,7 +60,7 @@ export function AccessKeys({ view, mayChange, buckets }: SectionProps & { bucket
   const { metadata: { ref }, status: { keys = [] } } = view;
   const mainKeys = keys.filter(({ limits }) => !limits);
   const columns: Column<AccessKey>[] = [
-    { title: t.name, cell: ({ limits }) => limits?.name ?? t.mainKey },
+    { title: t.name, cell: ({ limits, accessKey }) => limits?.name ?? `${t.mainKey} …${accessKey.slice(-4)}` },
     { title: t.accessKey, wide: true, cell: ({ accessKey }) => <code>{accessKey}</code> },
     { title: t.keyAccess, cell: ({ limits }) => t.keyAccesses[!limits ? "full" : limits.readOnly ? "read" : "write"] },
     { title: t.bucket, cell: ({ limits }) => limits?.bucket ?? t.allBuckets },

@@ -37,7 +37,7 @@ pub struct RefusedCall {
     pub reason: String,
 }
 
-/// An accepted request to create or delete an S3 bucket.
+/// The creation or deletion of an S3 bucket, or the start of its purge.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct BucketCall {
