@@ -116,8 +116,11 @@ fn row(entry: &AuditEntry) -> Vec<Cell> {
             parts.map_or(entry.subject.as_str(), |(_, path)| path)
         }
     };
-    let bucket = entry.subject.strip_prefix("bucket ").and_then(|rest| rest.split_once(": "));
-    let subject = bucket.map_or_else(|| subject.to_owned(), |(name, _)| format!("{subject}/buckets/{name}"));
+    // The buckets and keys of an S3 account are named before it.
+    let subject = match entry.subject.split_once(": ").and_then(|(part, _)| part.split_once(' ')) {
+        Some((noun @ ("bucket" | "key"), name)) => format!("{subject}/{noun}s/{name}"),
+        _ => subject.to_owned(),
+    };
     let (result, tone) = match (&entry.reason, entry.accepted) {
         (_, true) => ("accepted".to_owned(), Tone::Good),
         (Some(why), false) => (format!("refused: {why}"), Tone::Bad),

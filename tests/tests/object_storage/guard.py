@@ -457,7 +457,8 @@ class LimitedKeys(InBucket):
     def test_key_of_one_bucket_reaches_no_other(self):
         app, public = client(key="PHOTOS_KEY"), client(os.environ["PUBLIC_URL"], "PHOTOS_KEY")
         self.assertEqual([bucket["Name"] for bucket in app.list_buckets()["Buckets"]], ["photos"])
-        self.assertEqual([outcome(app.put_object, **self.own, IfNoneMatch="*"), outcome(public.get_object, **self.own)], ["ok"] * 2)
+        app.put_object(**self.own, IfNoneMatch="*")
+        self.assertEqual(outcome(public.get_object, **self.own), "ok")
         app.copy_object(Bucket="photos", Key="copy", CopySource=self.own)
         part = {**self.own, "UploadId": app.create_multipart_upload(**self.own)["UploadId"], "PartNumber": 1}
         for call, arguments in [

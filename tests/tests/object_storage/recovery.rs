@@ -118,7 +118,7 @@ async fn accounts_converge_after_an_outage_an_election_and_a_restore() {
     fixture.rempart("s3 set assets --max-buckets 2");
     assert_eq!(secret_of(&fixture.rempart("s3 settings assets")), secret_of(&third));
     assert_eq!([&second, &early].map(|key| boto3(key, &["buckets()"])), [["InvalidAccessKeyId"]; 2]);
-    assert_eq!(fixture.rempart("s3 settings assets --key reader"), reader);
+    assert_eq!(secret_of(&fixture.rempart("s3 settings assets --key reader")), secret_of(&reader));
     assert_eq!(
         boto3(&reader, &["size('photos', 'a')", "s3.delete_object(Bucket='photos', Key='a')"]),
         ["5", "AccessDenied"]
