@@ -5,13 +5,16 @@ use std::time::Duration;
 use crate::CephError;
 use crate::tool::ToolCall;
 
-/// Longer than systemd's own start timeout, so that its message is the one reported.
+/// Longer than systemd's own start timeout, so that its message is the one reported. Enabling a unit reloads systemd, which can
+/// take as long on a busy server.
 const START_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Starts the daemon `ceph-KIND@ID` now and at every boot, and returns its unit. A running daemon is left alone.
 pub(super) fn enable(kind: &str, id: &str) -> Result<String, CephError> {
     let (unit, target) = (format!("ceph-{kind}@{id}.service"), format!("ceph-{kind}.target"));
-    ToolCall::new("systemctl", &["enable", "--quiet", "ceph.target", &target]).run()?;
+    ToolCall::new("systemctl", &["enable", "--quiet", "ceph.target", &target])
+        .timeout(START_TIMEOUT)
+        .run()?;
     enable_unit(&unit)?;
     Ok(unit)
 }
@@ -20,7 +23,7 @@ pub(super) fn enable(kind: &str, id: &str) -> Result<String, CephError> {
 pub(super) fn enable_unit(unit: &str) -> Result<(), CephError> {
     // Ceph's units allow only a few starts in 30 minutes. This fails for a unit that is not loaded yet.
     let _ = ToolCall::new("systemctl", &["reset-failed", unit]).run();
-    ToolCall::new("systemctl", &["enable", "--quiet", unit]).run()?;
+    ToolCall::new("systemctl", &["enable", "--quiet", unit]).timeout(START_TIMEOUT).run()?;
     ToolCall::new("systemctl", &["start", unit]).timeout(START_TIMEOUT).run().map(drop)
 }
 
