@@ -34,8 +34,9 @@ impl Rack {
             installations: 0,
         };
         let at = rack.dir.path().display();
+        // A disk that is overwritten with zeroes takes its full size, and the monitors warn below 30 % of free space.
         shell(&format!(
-            r#"mount -t tmpfs -o size=12g tmpfs {at}
+            r#"mount -t tmpfs -o size=24g tmpfs {at}
                cd {at}
                mkdir base
                mount -o bind,ro / base
