@@ -6,6 +6,7 @@
 //!   identity/                     0700  this host's key and certificate (see `identity`); files 0600
 //!   ledger/                       0700  the desired state (see `ledger`)
 //!   network-policy.json           the network policy that the controllers sent last
+//!   recovery-recipient            the public half of the recovery key, for `rempart-agent ceph setup`
 //!   gpus/<model>=<address>        the PCI ID of each offered card (see `gpus`)
 //!   images/<sha256>.<format>      0711  base images from the controllers (see `disk::image`); files 0444
 //!   image-records/                0700  their verification records

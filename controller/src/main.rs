@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::CommandFactory as _;
+use rempart_backup_repository::key;
 use rempart_controller::auth::TokenAudience;
 use rempart_controller::backup;
 use rempart_controller::config::{
@@ -133,7 +134,7 @@ fn join(dir: &Path, arguments: &JoinArgs) -> anyhow::Result<()> {
 }
 
 fn backup_key(arguments: &BackupKey) -> anyhow::Result<()> {
-    let (path, identity) = (&arguments.to, backup::age::Identity::generate()?);
+    let (path, identity) = (&arguments.to, key::Identity::generate()?);
     let public = identity.recipient()?;
     let file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     let mut file =
@@ -149,7 +150,7 @@ fn volume_key(arguments: &VolumeKey) -> anyhow::Result<()> {
     let path = arguments.root_key.display();
     let text = fs::read_to_string(&arguments.root_key).with_context(|| path.to_string())?;
     let sealer = pki::Sealer::from_text(&text).map_err(|why| anyhow::anyhow!("{path}: {why}"))?;
-    let key = backup::age::Identity::from_bytes(sealer.backup_key(arguments.workspace));
+    let key = key::Identity::from_bytes(sealer.backup_key(arguments.workspace));
     print_line(&format!("# volume backups of workspace {}\n{}", arguments.workspace, key.to_text()))
 }
 

@@ -3,4 +3,4 @@
 
 # shellcheck source=../host-13/recipe.sh
 . "$HERE/host-13/recipe.sh"
-PACKAGES+=(ceph-mon ceph-mgr ceph-osd qemu-block-extra radosgw)
+PACKAGES+=(ceph-mon ceph-mgr ceph-osd qemu-block-extra radosgw tpm2-tools age jq)

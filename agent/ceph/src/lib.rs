@@ -28,5 +28,6 @@ pub use error::CephError;
 pub use images::{ImageInfo, ImageSnapshot, ImageWatch};
 pub use pool::CephPool;
 pub use setup::SetupArguments;
+pub use setup::encryption::RECOVERY_RECIPIENT_FILE;
 pub use setup::gateway::GatewayArguments;
 pub use status::{Health, PoolStatus};

@@ -7,7 +7,7 @@
 //! monitor servers keep the administrator's key, because their database holds all keys anyway.
 
 mod disk;
-mod encryption;
+pub(crate) mod encryption;
 pub(crate) mod gateway;
 mod monitor;
 mod osd;
@@ -22,6 +22,7 @@ use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 
+use self::encryption::Encryption;
 use self::server::{ADMIN_KEYRING, CONFIG, ServerConfig};
 use self::token::JoinToken;
 use crate::connect::{WriteCheck, check_name, connect_with};
@@ -82,10 +83,8 @@ pub(crate) fn run(arguments: &SetupArguments, data_dir: &Path, host: &str) -> Re
     let existing = ServerConfig::load(host)?;
     let address = server::choose_address(arguments.address, existing.as_ref())?;
     let disks = disk::inspect_all(&arguments.disk)?;
-    let encrypts = !arguments.no_encryption;
-    if encrypts && disks.iter().any(disk::Disk::is_new) {
-        encryption::check_prerequisites()?;
-    }
+    let encrypts = !arguments.no_encryption && disks.iter().any(disk::Disk::is_new);
+    let encryption = encrypts.then(|| Encryption::prepare(data_dir)).transpose()?;
     let token = arguments.join.as_deref().map(JoinToken::read).transpose()?;
     if let (Some(config), Some(token)) = (&existing, &token)
         && config.fsid != token.fsid
@@ -128,7 +127,7 @@ pub(crate) fn run(arguments: &SetupArguments, data_dir: &Path, host: &str) -> Re
         config.monitors = map.addresses();
         config.save()?;
     }
-    osd::add_all(&admin, &disks, encrypts)?;
+    osd::add_all(&admin, &disks, encryption.as_ref())?;
     warn_of_unencrypted_disks(&admin)?;
 
     report("Connecting the storage pool");

@@ -64,6 +64,17 @@ struct PoolCheck {
 }
 
 impl CephPools {
+    /// Saves the key to which `rempart-agent ceph setup` encrypts the spare keys of new disks. Blocks.
+    pub fn save_recovery_recipient(&self, recipient: &str) {
+        let Some(data_dir) = self.directory.parent() else { return };
+        let path = data_dir.join(rempart_ceph::RECOVERY_RECIPIENT_FILE);
+        if std::fs::read_to_string(&path).unwrap_or_default() != recipient
+            && let Err(error) = crate::durable::replace(&path, recipient.as_bytes())
+        {
+            tracing::warn!(%error, path = %path.display(), "cannot save the public half of the recovery key");
+        }
+    }
+
     /// Creates the handle for the connections in `directory`.
     pub fn new(directory: PathBuf, host: String, boot_id: String) -> Self {
         Self { directory, host, boot_id, ..Self::default() }

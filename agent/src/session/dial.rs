@@ -166,6 +166,8 @@ async fn open(
         return Err(SessionEnd::Stale(why));
     }
     tracing::info!(%address, cluster = welcome.cluster_id, "welcomed");
+    let ceph = context.ceph.clone();
+    tokio::task::spawn_blocking(move || ceph.save_recovery_recipient(&welcome.recovery_recipient));
     let heartbeat = match welcome.heartbeat_seconds {
         seconds if HEARTBEAT_BOUNDS_S.contains(&seconds) => Duration::from_secs(seconds.into()),
         _ => HEARTBEAT_DEFAULT,

@@ -11,7 +11,6 @@
 //!
 //! Deliberately absent: image data, schedules and backup storage, which `recovery` adds.
 
-pub mod age;
 mod content;
 pub mod offline;
 mod online;

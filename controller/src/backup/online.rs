@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rempart_api::cluster::BackupSummary;
+use rempart_backup_repository::age::AgeEncryptor;
+use rempart_backup_repository::key::Recipient;
 use rempart_model::State;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::age::{AgeEncryptor, Recipient};
 use super::content::{BackupHeader, BackupWriter};
 use crate::pki::{ClusterDir, PkiError, SealedKeys, Sealer};
 use crate::raft::Node;

@@ -14,11 +14,12 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rempart_backup_repository::age::AgeDecryptor;
+use rempart_backup_repository::key::{InvalidKey, identities};
 use rempart_model::{RestoreState, State};
 use rempart_mutual_tls::file::read_secret;
 use tokio::runtime::Handle;
 
-use super::age::{AgeDecryptor, InvalidKey, identities};
 use super::content::{self, BackupContents, BackupHeader, BackupTrailer, HistoryRow};
 use crate::pki::{
     ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME, PkiError, RecoveredKeys, RootKey, recover,

@@ -4,10 +4,11 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
+use rempart_backup_repository::age::AgeEncryptor;
+use rempart_backup_repository::key::Identity;
 use rempart_model::{Command, ENVELOPE_FORMAT, Envelope, FoundCommand, State};
 use uuid::Uuid;
 
-use super::age::{AgeEncryptor, Identity};
 use super::content::{self, BackupHeader, BackupWriter, FORMAT, HistoryRow};
 use super::restore::{self, BackupFile, RestoreError, RestoreSettings, VerifiedBackup};
 use crate::pki::{ClusterDir, ClusterIdentity, SealedKeys, Sealer};

@@ -149,8 +149,10 @@ async fn serve(
     let cluster_id = state.core().cluster_id.map(|id| id.to_string()).unwrap_or_default();
     let timing = fleet.dead_host_time();
     let heartbeat_seconds = u32::try_from(timing.heartbeat_interval().as_secs()).unwrap_or(5);
-    send(outgoing, MessageToAgent::Welcome(Welcome { cluster_id, heartbeat_seconds, term: open.term }))
-        .await?;
+    let recipient = fleet.inner.sealer.recovery_key().recipient();
+    let recovery_recipient = recipient.map_err(|error| Status::internal(error.to_string()))?.to_string();
+    let welcome = Welcome { cluster_id, heartbeat_seconds, term: open.term, recovery_recipient };
+    send(outgoing, MessageToAgent::Welcome(welcome)).await?;
     let mut ordered = orders(&state, host);
     let mut sent = LastSent::default();
     let mut carried = CarriedNetworks::of(&hello);

@@ -12,6 +12,7 @@
 //! Invariants: only verified data is returned; no chunk is deleted while a backup refers to it; no plaintext is stored; a bucket is
 //! accessed only with explicitly supplied credentials.
 
+pub mod age;
 mod collect;
 mod generation;
 pub mod index;

@@ -1,11 +1,14 @@
 //! Sets up Ceph and its S3 gateway with the packaged commands, and checks that their disks are encrypted and return after a power cut.
 
-use super::servers::{NETWORK, SERVERS, StockServers};
+use rempart_tests::repository;
 
-/// The option of QEMU that gives a server the empty disk `/dev/vdc`.
-pub(super) const SPARE_DISK: [&str; 1] = ["-drive if=virtio,format=raw,cache=unsafe,file=spare.img"];
+use super::servers::{NETWORK, SERVERS, StockServers, TPM};
+
+/// The options of QEMU that give a server the empty disk `/dev/vdc`, and a TPM.
+pub(super) const DEVICES: [&str; 2] = ["-drive if=virtio,format=raw,cache=unsafe,file=spare.img", TPM];
 
 const SETUP: &str = "rempart-agent ceph setup --disk /dev/vdc";
+const UUID: &str = "cryptsetup luksUUID /dev/vdc";
 /// The name and the content of an object.
 const CANARY: &str = "canary-of-a-tenant";
 
@@ -51,28 +54,37 @@ pub(super) async fn check(servers: &StockServers) {
     assert_eq!(servers.run(&curl("")), CANARY);
     servers.log_progress("the object is back after a power cut");
 
-    // A purge destroys the key, so the old disk is unreadable even on its own server.
+    // A purge destroys the monitors' key, so the old disk is unreadable even on its own server.
     servers.on(2, "systemctl disable --now ceph-osd@1; [ $(ls /dev/mapper) = control ]");
-    servers.on(2, "ceph config-key dump dm-crypt/ >keys.json; ceph osd purge 1 --force");
+    servers
+        .on(2, &format!("ceph config-key get dm-crypt/osd/$({UUID})/luks >sealed; ceph osd purge 1 --force"));
     let refusal = servers.on(2, "! /etc/ceph/encrypted-osd-disk open 1 2>&1");
     assert!(refusal.contains("If the OSD was purged"), "{refusal}");
-    assert_eq!(servers.on(1, "ceph config-key dump dm-crypt/ | grep -c luks"), "1");
-    // The operator's copy of the keys opens it without any monitor.
-    let open = r#"uuid=$(blkid -o value -s UUID /dev/vdc)
-        python3 -c "import json; print(json.load(open('keys.json'))['dm-crypt/osd/$uuid/luks'], end='')" |
-            cryptsetup open --key-file - UUID=$uuid ceph-osd-$uuid
-        head -n 1 /dev/mapper/ceph-osd-$uuid"#;
-    assert_eq!(servers.on(2, open), "bluestore block device");
+    // That key was useless without the TPM, even with the system disk.
+    let unseal = "systemd-creds decrypt --name=ceph-osd sealed -";
+    assert_eq!(servers.on(2, unseal).len(), 64);
+    servers.on(2, &format!("tpm2_clear -c platform || tpm2_clear; ! {unseal}"));
+    servers.on(2, "! cryptsetup open --test-passphrase --key-file sealed /dev/vdc");
+
+    // The commands of the manual open the disk without any of them.
+    servers.run("rempart cluster recovery-kit --to kit.toml");
+    servers.upload(2, &servers.path("kit.toml"), "rempart-recovery-kit.toml");
+    let manual = std::fs::read_to_string(repository().join("docs/operating/ceph.md")).expect("the manual");
+    let commands = manual.split("```").find(|block| block.contains("token export")).expect("the commands");
+    servers.on(2, &commands.replace("/dev/sdb", "/dev/vdc"));
+    assert_eq!(servers.on(2, &format!("head -n 1 /dev/mapper/ceph-osd-$({UUID})")), "bluestore block device");
 }
 
 fn set_up(servers: &StockServers) {
+    // The first server does without its TPM.
+    servers.on(1, "rm /dev/tpmrm0");
     // The first attempt fails when its disk is already encrypted and formatted.
     let first = format!("{SETUP} --address {NETWORK}.1");
     let failure =
         servers.on(1, &format!(": >/var/lib/ceph/osd/ceph-0; ! {first} 2>&1; rm /var/lib/ceph/osd/ceph-0"));
     assert!(failure.contains("/var/lib/ceph/osd/ceph-0"), "{failure}");
     let output = servers.on(1, &format!("{first} 2>&1"));
-    assert!(!output.contains("clear text"), "{output}");
+    assert!(output.contains("has no TPM") && !output.contains("clear text"), "{output}");
     servers.log_progress("the first server has an encrypted disk");
     let token = servers.on(1, "rempart-agent ceph token");
     servers.on(2, &format!("echo {token} | {SETUP} --address {NETWORK}.2 --join -"));

@@ -23,6 +23,10 @@ const TIMEOUT: Duration = Duration::from_secs(900);
 pub(super) const NETWORK: &str = "192.0.2";
 const CONTROLLER: &str = "192.0.2.254:7080";
 
+/// The options of QEMU that give a server a TPM, for [`StockServers::start_with`].
+pub(super) const TPM: &str =
+    "-chardev socket,id=tpm,path=tpm.sock -tpmdev emulator,id=tpm,chardev=tpm -device tpm-tis,tpmdev=tpm";
+
 const RESOURCES: &str = "
 metadata: {kind: tenant, name: main}
 spec: {owners: [operator]}
@@ -90,6 +94,14 @@ impl StockServers {
         self.run("ssh-keygen -q -t ed25519 -N '' -f key");
         for (server, image) in SERVERS.into_iter().zip(images) {
             let mut command = self.emulator(server, &cached_image(image));
+            if devices.contains(&TPM) {
+                let dir = server_name(server);
+                let swtpm = format!(
+                    "cd {dir}; exec swtpm socket --tpm2 --tpmstate dir=. --ctrl type=unixio,path=tpm.sock"
+                );
+                self.spawn(&format!("{dir}-tpm"), self.shell(&swtpm));
+                self.wait_for(&format!("test -S {dir}/tpm.sock")).await;
+            }
             command.args(devices.iter().flat_map(|device| device.split(' ')));
             self.spawn(&server_name(server), command);
         }

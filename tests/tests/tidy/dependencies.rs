@@ -16,7 +16,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("rempart-mutual-tls", &["rempart-proto", "rempart-tls-verifier"]),
     ("rempart-image-format", &[]),
     ("rempart-s3-guard", &[]),
-    ("rempart-ceph", &["rempart-s3-guard"]),
+    ("rempart-ceph", &["rempart-backup-repository", "rempart-s3-guard"]),
     ("rempart-net", &["rempart-tls-verifier"]),
     ("rempart-wal", &[]),
     // The API and the model are for its tests only: they simulate the garbage collector against the real state machine.

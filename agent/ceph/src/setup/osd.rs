@@ -15,7 +15,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::disk::{self, Disk};
-use super::encryption::{self, DiskKeys};
+use super::encryption::{self, DiskKeys, Encryption};
 use super::server::{CONFIG, OSDS_DIR, give_to_ceph};
 use super::{await_daemon, report, systemd};
 use crate::error::refuse;
@@ -72,14 +72,18 @@ pub(super) fn list_unencrypted(admin: &ClusterAccess) -> Result<Vec<String>, Cep
 }
 
 /// Ensures that each disk has a running OSD.
-pub(super) fn add_all(admin: &ClusterAccess, disks: &[Disk], encrypts: bool) -> Result<(), CephError> {
+pub(super) fn add_all(
+    admin: &ClusterAccess,
+    disks: &[Disk],
+    encryption: Option<&Encryption>,
+) -> Result<(), CephError> {
     install_disk_scripts()?;
     for disk in disks {
         // Check again: minutes may have passed since the first inspection.
         let disk = disk::inspect(&disk.path)?;
         let uuid = match &disk.osd {
-            Some(osd) if osd.is_complete => osd.uuid,
-            _ => create(admin, disk, encrypts)?,
+            Some(osd) if !disk.is_new() => osd.uuid,
+            _ => create(admin, disk, encryption)?,
         };
         let Some(OsdState { osd: id, .. }) = find(admin, uuid)? else {
             refuse!(
@@ -93,7 +97,7 @@ pub(super) fn add_all(admin: &ClusterAccess, disks: &[Disk], encrypts: bool) -> 
 }
 
 /// Registers an OSD and formats its disk. Returns the OSD's UUID.
-fn create(admin: &ClusterAccess, disk: Disk, encrypts: bool) -> Result<Uuid, CephError> {
+fn create(admin: &ClusterAccess, disk: Disk, encryption: Option<&Encryption>) -> Result<Uuid, CephError> {
     report(&format!("Adding disk {}", disk.path.display()));
     discard_interrupted(admin, &disk)?;
     let uuid = Uuid::new_v4();
@@ -103,7 +107,7 @@ fn create(admin: &ClusterAccess, disk: Disk, encrypts: bool) -> Result<Uuid, Cep
     let link = staging.join("block");
     symlink(&disk.path, &link).map_err(CephError::at(&link))?;
 
-    let disk_keys = encrypts.then(|| DiskKeys::generate(uuid)).transpose()?;
+    let disk_keys = encryption.map(|encryption| encryption.generate_keys(uuid)).transpose()?;
     let id = register(admin, uuid, disk_keys.as_ref(), &staging)?;
     if let Some(keys) = disk_keys {
         let unlocked = keys.format(&disk.path, &staging)?;
@@ -156,7 +160,7 @@ fn register(
     let mut secrets = json!({ "cephx_secret": key.secret });
     if let Some(keys) = disk_keys {
         secrets["cephx_lockbox_secret"] = json!(keys.lockbox.secret);
-        secrets["dmcrypt_key"] = json!(keys.passphrase);
+        secrets["dmcrypt_key"] = json!(keys.sealed);
     }
     let registered =
         admin.call("ceph", &["osd", "new", &uuid.to_string(), "-i", "-"]).input(secrets.to_string()).run()?;

@@ -146,7 +146,12 @@ impl Fleet for MockAgentService {
                 let _ = answer(FromController::NotLeader(wire::NotLeader { leader_address })).await;
                 return;
             }
-            let welcome = wire::Welcome { cluster_id: "cluster".into(), heartbeat_seconds: 1, term };
+            let welcome = wire::Welcome {
+                cluster_id: "cluster".into(),
+                heartbeat_seconds: 1,
+                term,
+                ..Default::default()
+            };
             let _ = answer(FromController::Welcome(welcome)).await;
             pushes.mark_changed();
             loop {

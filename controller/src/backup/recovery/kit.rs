@@ -20,7 +20,7 @@ const FORMAT: u32 = 1;
 
 const INSTRUCTIONS: &str = "\
 # Rempart recovery kit. Keep it away from the installation's servers, for example in a password manager.
-# Whoever has this file and can reach a backup target can read all data of the installation.
+# Whoever has this file and can reach a backup target, or has Ceph's disks, can read all data of the installation.
 #
 # If all controllers are lost, install the package rempart-controller on a server, and run:
 #

@@ -13,13 +13,14 @@ use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 use std::sync::Arc;
 
+use rempart_backup_repository::age::{AgeDecryptor, AgeEncryptor};
+use rempart_backup_repository::key::Identity;
 use rempart_backup_repository::{Store, StoreError};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::settings::SavedSettings;
 use crate::backup::BackupHeader;
-use crate::backup::age::{AgeDecryptor, AgeEncryptor, Identity};
 use crate::pki::Sealer;
 
 /// The plaintext size of every part but the last.

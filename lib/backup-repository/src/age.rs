@@ -1,4 +1,5 @@
-//! The age file format, version 1 (age-encryption.org/v1), with X25519 recipients. Backups are encrypted in it.
+//! The age file format, version 1 (age-encryption.org/v1), with X25519 recipients. The control plane's backups and the spare
+//! keys of Ceph's disks are encrypted in it.
 //!
 //! ```text
 //!   age-encryption.org/v1
@@ -8,7 +9,7 @@
 //!   nonce | chunk | chunk ...    64 KiB each: ChaCha20-Poly1305, numbered, the last one marked
 //! ```
 //!
-//! The format is public, so an operator can decrypt a backup with standard tools and none of our programs. This module only composes
+//! The format is public, so an operator can decrypt them with standard tools and none of our programs. This module only composes
 //! the format; all primitives come from the crypto library used everywhere else.
 //!
 //! Invariants: unverified bytes are never returned, and a truncated file never yields a clean end of file.
@@ -21,9 +22,7 @@ use aws_lc_rs::{hkdf, hmac};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 
-use rempart_backup_repository::key as keys;
-
-pub use keys::{Identity, InvalidKey, Recipient, identities};
+use crate::key::{self as keys, Identity, Recipient};
 
 const MAGIC: &str = "age-encryption.org/v1";
 const KEY_LABEL: &[u8] = b"age-encryption.org/v1/X25519";

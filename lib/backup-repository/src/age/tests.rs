@@ -1,4 +1,5 @@
 use super::*;
+use crate::key::identities;
 
 /// Test key pairs and files from the reference implementation (age 1.1.1); none is a real secret.
 const PUBLIC: &str = "age1pka0nqsxee0alpd7umdg60s0t82cxjt6ws9c5x66epxyd6up798q2gy7yd";
