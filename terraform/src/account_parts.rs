@@ -10,8 +10,8 @@ use rempart_api::client::{Client, ClientError};
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use tokio::sync::watch;
 
-use crate::diagnostics::{at, error, full_name, path, warning};
-use crate::lifecycle::Outcome;
+use crate::diagnostics::{at, error, full_name, path};
+use crate::lifecycle::{Outcome, recreated};
 use crate::plan::Plan;
 use crate::protocol::Diagnostic;
 use crate::schema::{Attribute, Presence, Type};
@@ -140,6 +140,11 @@ impl AccountPart {
                 plan.replacing.push(path(&[name]));
             }
             plan.state.insert(attribute.name, value);
+        }
+        if let Some(prior) = prior
+            && !plan.replacing.is_empty()
+        {
+            bucket::check_lock_is_stated(prior, config)?;
         }
         Ok(plan)
     }
@@ -280,14 +285,8 @@ impl Located<'_> {
 
     /// Returns the result of a read that has found another resource under the same name.
     fn recreated(&self) -> Outcome {
-        let summary = format!("The {} was created again outside this state", self.describe());
-        let detail = format!(
-            "Terraform leaves the new one alone. To manage it, import it with the ID {}/{}s/{}.",
-            self.account,
-            self.part.noun(),
-            self.name
-        );
-        (None, vec![warning(summary, detail)])
+        let id = format!("{}/{}s/{}", self.account, self.part.noun(), self.name);
+        (None, vec![recreated(&format!("The {}", self.describe()), &id)])
     }
 }
 

@@ -72,7 +72,9 @@ impl Lifecycle<'_> {
         };
         match self.client.get(&urn).await {
             Ok(view) if view.metadata.deleted_at.is_some() => (None, Vec::new()),
-            Ok(view) if is_recreated(known, &view) => (None, vec![recreated(&urn)]),
+            Ok(view) if is_recreated(known, &view) => {
+                (None, vec![recreated(&full_name(&urn), &urn.to_string())])
+            }
             Ok(mut view) => {
                 settings::hide_unmanaged(known, &mut view);
                 foreign_volumes::hide(self.resource, self.client, &urn, known, &mut view).await;
@@ -451,12 +453,13 @@ fn is_recreated(state: &Object, view: &ResourceView) -> bool {
     state.get("created_at").is_some_and(|known| known.text().is_some() && *known != created_at(view))
 }
 
-fn recreated(urn: &Urn) -> Diagnostic {
+/// Returns the warning about a resource whose name another one has taken.
+pub fn recreated(name: &str, id: &str) -> Diagnostic {
     let detail = format!(
         "The resource that has this name now does not belong to this state, so Terraform neither changes nor deletes it. To manage it \
-         here, import it with the id \"{urn}\"."
+         here, import it with the id \"{id}\"."
     );
-    warning(format!("{} was deleted and recreated outside this state", full_name(urn)), detail)
+    warning(format!("{name} was deleted and recreated outside this state"), detail)
 }
 
 #[test]

@@ -192,7 +192,13 @@ async fn accounts_are_isolated_and_lose_objects_only_to_a_purge() {
     fixture.fails("alice", "s3 create-key assets Bad_Name", "NAME: must have");
     fixture.fails("alice", "s3 settings assets --key none", "rempart s3 keys assets");
     fixture.fails("alice", "s3 create-key assets app --bucket fotos", "create the bucket first");
+    // The last request of a long purge can arrive after a client has created the bucket again.
+    let (alice, assets) = (fixture.cluster.client(1, "alice").expect("a client"), account("acme", "assets"));
+    let copies = alice.bucket(&assets, "copies").await.expect("a bucket");
     fixture.rempart("s3 purge-bucket assets copies --yes");
+    assert_eq!(boto3(&new, &["s3.create_bucket(Bucket='copies') and put('copies', 'new')"]), ["stored"]);
+    assert_eq!(alice.purge_bucket(&assets, &copies).await.expect_err("it is gone").status(), Some(404));
+    assert_eq!(boto3(&new, &["size('copies', 'new')"]), ["5"]);
     let release = [
         "size('photos', 'a')",
         "s3.put_object_legal_hold(Bucket='vault', Key='deed', LegalHold={'Status': 'OFF'}) and 1",

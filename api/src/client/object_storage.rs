@@ -1,5 +1,7 @@
 //! The buckets and client settings of S3 accounts.
 
+use std::ops::ControlFlow;
+
 use reqwest::Method;
 
 use super::{Client, ClientError};
@@ -29,9 +31,11 @@ impl Client {
         self.send(Method::DELETE, &url, None, None).await.map(drop)
     }
 
-    /// Deletes a bucket with all its objects, and returns when it is gone, which can take hours.
-    pub async fn purge_bucket(&self, account: &Urn, name: &str) -> Result<(), ClientError> {
-        let url = format!("{}{}?purge=true", self.base_url(), bucket_path(account, name));
+    /// Deletes a bucket with all its objects, and returns when it is gone, which can take hours. A later bucket of the same name
+    /// is left alone.
+    pub async fn purge_bucket(&self, account: &Urn, bucket: &Bucket) -> Result<(), ClientError> {
+        let condition = bucket.created_at.map(|time| format!("&createdAt={time}")).unwrap_or_default();
+        let url = format!("{}{}?purge=true{condition}", self.base_url(), bucket_path(account, &bucket.name));
         let mut has_begun = false;
         loop {
             // The server holds each request for some seconds.
@@ -40,6 +44,27 @@ impl Client {
                 Err(error) if has_begun && error.status() == Some(404) => return Ok(()),
                 outcome => return outcome.map(drop),
             }
+        }
+    }
+
+    /// Checks whether the gateway has the last change of an account. Continues with the reason if it has not. Otherwise, breaks with
+    /// the account's explanation, unless it has none or is gone.
+    ///
+    /// The state cannot be used for this: an account whose deletion waits stays `deleting`, and an operator may not read it.
+    pub async fn gateway_progress(
+        &self,
+        account: &Urn,
+    ) -> Result<ControlFlow<Option<String>, String>, ClientError> {
+        let is_unfinished = |reason: &str| {
+            ["AwaitingGateway", "GatewayUnavailable", "Purging"].iter().any(|own| reason.starts_with(own))
+        };
+        match self.explain(account).await {
+            Ok(why) if why.reason.as_deref().is_some_and(is_unfinished) => {
+                Ok(ControlFlow::Continue(why.message.unwrap_or_default()))
+            }
+            Ok(why) => Ok(ControlFlow::Break(why.message)),
+            Err(error) if error.status() == Some(404) => Ok(ControlFlow::Break(None)),
+            Err(error) => Err(error),
         }
     }
 

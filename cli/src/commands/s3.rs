@@ -1,6 +1,5 @@
 //! The verbs of S3 accounts: their limits, keys, buckets and client settings, and `purge`.
 
-use std::ops::ControlFlow;
 use std::path::PathBuf;
 
 use clap::builder::NonEmptyStringValueParser;
@@ -318,23 +317,13 @@ fn status(view: &ResourceView) -> Result<ObjectStorageAccountStatus> {
 }
 
 /// Waits until the gateway has the last change of an account. Returns the account's explanation, unless it has none or is gone.
-///
-/// The state cannot be used for this: an account whose deletion waits stays `deleting`, and an operator may not read it.
 async fn await_gateway(
     session: &Session<'_>,
     urn: &Urn,
     wait_options: WaitOptions,
 ) -> Result<Option<String>> {
-    let is_unfinished = |reason: &str| {
-        ["AwaitingGateway", "GatewayUnavailable", "Purging"].iter().any(|own| reason.starts_with(own))
-    };
-    let check = async || match session.client.explain(urn).await {
-        Ok(why) if why.reason.as_deref().is_some_and(is_unfinished) => {
-            Ok(ControlFlow::Continue(why.message.unwrap_or_default()))
-        }
-        Ok(why) => Ok(ControlFlow::Break(why.message)),
-        Err(error) if error.status() == Some(404) => Ok(ControlFlow::Break(None)),
-        Err(error) => Err(session.failure("explain", urn, &error)),
+    let check = async || {
+        session.client.gateway_progress(urn).await.map_err(|error| session.failure("explain", urn, &error))
     };
     workflow::note_if_interrupted(session, "change", urn);
     wait::poll(session, &full_name(urn), wait_options.timeout, check).await
@@ -421,7 +410,7 @@ async fn purge_bucket(session: &Session<'_>, urn: &Urn, name: &str, is_confirmed
     let question =
         format!("Delete bucket {name} of {} with {size} of objects? This cannot be undone.", full_name(urn));
     terminal::confirm(session.screen, is_confirmed, &question).await?;
-    session.client.purge_bucket(urn, name).await.map_err(failure)?;
+    session.client.purge_bucket(urn, &bucket).await.map_err(failure)?;
     session.screen.note(&format!("Purged bucket {name} of {}.", full_name(urn)));
     output::for_scripts(session.screen, &json!({ "name": name }))
 }

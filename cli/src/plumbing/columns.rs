@@ -7,12 +7,14 @@ pub(crate) mod balancers;
 mod computed;
 mod rules;
 
+use rempart_api::object_storage::ObjectStorageAccountStatus;
 use rempart_api::{Column, ColumnFormat, Kind, ResourceView, Timestamp};
 use serde_json::Value;
 
 use crate::plumbing::quantity::{age, bytes};
 use crate::plumbing::screen::Tone;
 use crate::plumbing::table::Cell;
+use crate::plumbing::untrusted::sanitise;
 
 /// Returns the headings of a kind's table.
 pub(crate) fn headings(kind: Kind) -> Vec<&'static str> {
@@ -98,6 +100,12 @@ fn state_cell(state: String) -> Cell {
         _ => Tone::Busy,
     };
     Cell { tone, ..state.into() }
+}
+
+/// Returns the line with the public URL of an S3 account, which is too long for a column; empty for other kinds.
+pub(crate) fn public_url(view: &ResourceView) -> String {
+    let url = view.status_as::<ObjectStorageAccountStatus>().ok().and_then(|status| status.public_url);
+    url.map(|url| format!("\nPublic URL: {}\n", sanitise(&url))).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -60,9 +60,7 @@ pub(crate) fn one(screen: &Screen, kind: Kind, view: &ResourceView) -> Result<()
             let mut text = table(screen, kind, std::slice::from_ref(view), false);
             text.push_str(&super::columns::balancers::members(screen, view));
             text.push_str(&super::columns::balancers::notes(view));
-            if let Some(url) = view.status.as_ref().and_then(|status| status["publicUrl"].as_str()) {
-                text.push_str(&format!("\nPublic URL: {}\n", sanitise(url)));
-            }
+            text.push_str(&super::columns::public_url(view));
             if let Some(why) = status_message(view) {
                 text.push_str(&format!("\n{}\n", sanitise(&why)));
             }

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use rempart_api::object_storage::CreateBucket;
-use rempart_api::{Kind, Urn};
+use rempart_api::{Kind, Timestamp, Urn};
 use rempart_model::VerbSet;
 use serde::Deserialize;
 
@@ -32,9 +32,11 @@ struct SettingsQuery {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct DeletionQuery {
     #[serde(default)]
     purge: bool,
+    created_at: Option<Timestamp>,
 }
 
 /// Returns the caller, and the account and the bucket in the path.
@@ -84,12 +86,12 @@ pub(super) async fn create_bucket(context: RequestContext, mut request: HttpRequ
 
 pub(super) async fn delete_bucket(context: RequestContext, mut request: HttpRequest) -> HttpResult {
     let (caller, urn, bucket) = target(&context, &mut request).await?;
-    let DeletionQuery { purge } = parameters(request.uri())?;
+    let DeletionQuery { purge, created_at } = parameters(request.uri())?;
     to_the_end(async move {
         let service = &context.settings.service;
         if !purge {
-            service.delete_bucket(context.id, &caller, &urn, &bucket).await?;
-        } else if !service.purge_bucket(context.id, &caller, &urn, &bucket).await? {
+            service.delete_bucket(context.id, &caller, &urn, &bucket, created_at).await?;
+        } else if !service.purge_bucket(context.id, &caller, &urn, &bucket, created_at).await? {
             return Ok(StatusCode::ACCEPTED);
         }
         Ok(StatusCode::NO_CONTENT)

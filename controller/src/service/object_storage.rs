@@ -17,7 +17,7 @@ use super::{Call, Caller, Fault, Request, Service, ServiceError};
 use crate::object_gateway::GatewayError;
 use client_settings::S3Connection;
 
-/// The time for which a deletion waits for the gateway, before it relies on the last report.
+/// The time for which the check of a request waits for the gateway. A deletion then relies on the last report.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl From<GatewayError> for ServiceError {
@@ -67,8 +67,11 @@ impl Service {
     ) -> Result<(), ServiceError> {
         // The model reports an invalid name, a missing account and a missing permission.
         let Some(bucket) = key.bucket.as_ref().filter(|bucket| is_bucket_name(bucket)) else { return Ok(()) };
-        let Ok((state, account)) = self.account(caller, urn, VerbSet::PUT).await else { return Ok(()) };
-        if Box::pin(self.inner.gateways.get(&state)?.bucket(account.uid, bucket)).await?.is_some() {
+        let Ok(state) = self.state_for_account(caller, urn, VerbSet::PUT).await else { return Ok(()) };
+        let Some(account) = state.get(urn) else { return Ok(()) };
+        let gateway = self.inner.gateways.get(&state)?;
+        let answer = timeout(CHECK_TIMEOUT, Box::pin(gateway.bucket(account.uid, bucket))).await;
+        if answer.map_err(|_| ServiceError::Fault(Fault::ObjectGateway))??.is_some() {
             return Ok(());
         }
         let why =
@@ -114,19 +117,18 @@ impl Service {
         Err(Refusal::conflict(why).into())
     }
 
-    /// Returns an account to a caller who has `verbs` on it.
-    async fn account(
+    /// Returns the current state to a caller who has `verbs` on an account.
+    async fn state_for_account(
         &self,
         caller: &Caller,
         urn: &Urn,
         verbs: VerbSet,
-    ) -> Result<(Arc<State>, Arc<Object>), ServiceError> {
+    ) -> Result<Arc<State>, ServiceError> {
         let state = self.sync_as(caller, |state| state.is_allowed(&caller.subject, urn, verbs)).await?;
         if verbs != VerbSet::GET {
             check_not_suspended(&state, urn.tenant())?;
         }
-        let account = state.get(urn).cloned().ok_or_else(|| ServiceError::not_found(urn))?;
-        Ok((state, account))
+        Ok(state)
     }
 
     /// Returns the settings of S3 clients, with the key of this name or ID, or else the newest main key. They expect the gateway's
@@ -138,11 +140,12 @@ impl Service {
         key: Option<&str>,
         ca_file: Option<&str>,
     ) -> Result<ClientSettings, ServiceError> {
-        let (state, account) = self.account(caller, urn, VerbSet::PUT).await?;
+        let state = self.state_for_account(caller, urn, VerbSet::PUT).await?;
+        let account = state.get(urn).ok_or_else(|| ServiceError::not_found(urn))?;
         let (_, gateway) = state.object_gateway().ok_or(GatewayError::NotConnected)?;
         let detail = account.account_detail().ok_or_else(|| no_key(urn))?;
         let wanted = key.or(detail.current_key()).ok_or_else(|| no_key(urn))?;
-        let Some(key) = detail.keys.iter().find(|key| key.is_named(wanted)) else {
+        let Some(key) = detail.key(wanted) else {
             let why = message!("s3.no-such-key", "{urn} has no key of that name or ID");
             return Err(Refusal::new(RefusalClass::NotFound, why).into());
         };

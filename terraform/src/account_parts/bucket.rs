@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use rempart_api::object_storage::{Bucket, CreateBucket, is_bucket_name};
 
 use super::{Located, flag, is_set, text};
-use crate::diagnostics::{at, error, warning};
+use crate::diagnostics::{at, error, full_name, warning};
 use crate::lifecycle::Outcome;
 use crate::protocol::Diagnostic;
 use crate::schema::{Attribute, Presence, Type};
@@ -69,6 +69,16 @@ pub(super) fn check_name(config: &Object) -> Result<(), Diagnostic> {
     Err(at("name", error(format!("Invalid bucket name {name:?}"), detail)))
 }
 
+/// Refuses to replace a bucket with object lock by one whose configuration omits it. Terraform plans the successor as a new bucket,
+/// which would get the default.
+pub(super) fn check_lock_is_stated(prior: &Object, config: &Object) -> Result<(), Diagnostic> {
+    if is_set(prior, OBJECT_LOCK) && config.get(OBJECT_LOCK).is_none_or(|value| *value == Value::Null) {
+        let detail = "The bucket has object lock, and its replacement would not. Set object_lock to true, or to false if that is intended.";
+        return Err(error("The replacement of this bucket needs object_lock", detail));
+    }
+    Ok(())
+}
+
 /// Returns a warning of what will become of the objects, since the plan shows only the bucket. A `successor` is the planned state of a
 /// replacement, with its location if that is known.
 pub(super) async fn check_deletion(
@@ -94,13 +104,19 @@ pub(super) async fn check_deletion(
                 "The state still has force_destroy. Turn that off in an apply of its own first.".to_owned(),
             );
         }
-        if let Some(new) = new.filter(|new| (&new.account, &new.name) != (&located.account, &located.name))
-            && get(&new).await?.is_some()
-        {
-            return refusal(format!(
-                "It would then fail, because the {} exists. Choose another name.",
-                new.describe()
-            ));
+        if let Some(new) = new.filter(|new| (&new.account, &new.name) != (&located.account, &located.name)) {
+            if new.unless_gone("check", new.client.buckets(&new.account).await)?.is_none() {
+                let account = full_name(&new.account);
+                return refusal(format!(
+                    "It could then fail, because {account} does not exist. Correct account, or create that one in an apply of its own."
+                ));
+            }
+            if get(&new).await?.is_some() {
+                let taken = new.describe();
+                return refusal(format!(
+                    "It would then fail, because the {taken} exists. Choose another name."
+                ));
+            }
         }
     }
     let detail = format!("It has force_destroy. Objects that cannot be recovered afterwards: {objects}.");
@@ -110,11 +126,11 @@ pub(super) async fn check_deletion(
 pub(super) async fn delete(located: &Located<'_>, prior: &Object) -> Result<(), Diagnostic> {
     let Located { client, account, name, .. } = located;
     // A saved plan can be older than the bucket that has this name now.
-    if get(located).await?.is_none_or(|bucket| is_recreated(prior, &bucket)) {
+    let Some(bucket) = get(located).await?.filter(|bucket| !is_recreated(prior, bucket)) else {
         return Ok(());
-    }
+    };
     if is_set(prior, FORCE_DESTROY) {
-        return located.unless_gone("delete", client.purge_bucket(account, name).await).map(drop);
+        return located.unless_gone("delete", client.purge_bucket(account, &bucket).await).map(drop);
     }
     let deleted = client.delete_bucket(account, name).await;
     let has_objects = deleted.as_ref().is_err_and(|failure| failure.status() == Some(409));

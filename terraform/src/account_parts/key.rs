@@ -1,6 +1,8 @@
 //! The resource `rempart_object_storage_key`: a limited key of an S3 account.
 
-use rempart_api::client::{Goal, WaitError};
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
 use rempart_api::object_storage::{AccessKey, CreateAccessKey, ObjectStorageAccountStatus, RevokeAccessKey};
 use rempart_api::workflow::{Mode, Workflow};
 
@@ -11,6 +13,7 @@ use crate::protocol::Diagnostic;
 use crate::schema::{Attribute, Presence, Type};
 use crate::value::{Object, Value};
 
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const READ_ONLY: &str = "read_only";
 const BUCKET: &str = "bucket";
 const ACCESS_KEY: &str = "access_key";
@@ -91,12 +94,19 @@ pub(super) async fn delete(located: &Located<'_>, prior: &Object) -> Result<(), 
 
 /// Waits until the gateway has the account's current keys.
 pub(super) async fn await_gateway(located: &Located<'_>) -> Result<(), Diagnostic> {
-    match located.client.wait_until(&located.account, Goal::Active, Some(TIMEOUT), |_| {}).await {
-        // An account that is being deleted never becomes active again.
-        Ok(_) | Err(WaitError::Blocked { .. }) => Ok(()),
-        Err(why) => Err(error(
-            format!("The change of {} has not taken effect yet", located.describe()),
-            why.to_string(),
-        )),
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        let why = match located.client.gateway_progress(&located.account).await {
+            Ok(ControlFlow::Break(_)) => return Ok(()),
+            Ok(ControlFlow::Continue(why)) => why,
+            Err(failure) if failure.status().is_some_and(|status| status < 429) => {
+                return Err(located.failure("wait for", &failure));
+            }
+            Err(failure) => failure.to_string(),
+        };
+        if Instant::now() > deadline {
+            return Err(error(format!("The change of {} has not taken effect yet", located.describe()), why));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

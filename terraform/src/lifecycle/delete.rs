@@ -90,7 +90,7 @@ impl Lifecycle<'_> {
         loop {
             let deleted = match self.client.get(urn).await {
                 Ok(view) if is_recreated(prior, &view) => {
-                    warnings.push(recreated(urn));
+                    warnings.push(recreated(&full_name(urn), &urn.to_string()));
                     return Ok(false);
                 }
                 // A saved plan may predate the protection. A protected resource must not even be detached.

@@ -44,7 +44,7 @@ impl Lifecycle<'_> {
         let stored = self.client.get(&urn).await.map_err(|failure| refused("change", failure))?;
         // A saved plan may be older than the resource that has this name now.
         if is_recreated(prior, &stored) {
-            let Diagnostic { summary, detail, .. } = recreated(&urn);
+            let Diagnostic { summary, detail, .. } = recreated(&full_name(&urn), &urn.to_string());
             return Err(vec![error(summary, detail)]);
         }
         // It may also be older than a rebuild or restore.

@@ -85,6 +85,9 @@ async fn bucket_loses_its_objects_only_to_an_applied_force_destroy() {
         cli.fails("apply -auto-approve", expected);
         cli.edit(change, forced);
     }
+    cli.edit("rempart_object_storage_account.assets.name", "\"asets\"");
+    cli.fails("apply -auto-approve", "does not exist");
+    cli.edit("\"asets\"", "rempart_object_storage_account.assets.name");
     assert_eq!(boto3(&main, &["size('photos', 'a')"]), ["5"]);
     fixture.rempart("s3 delete-bucket assets taken");
 
@@ -102,7 +105,9 @@ fn existing_bucket_is_imported_and_keeps_its_lock(fixture: &Fixture, cli: &Terra
     cli.fails("import rempart_object_storage_bucket.vault vault", "ACCOUNT/buckets/NAME");
     cli.succeeds("import rempart_object_storage_bucket.vault assets/buckets/vault");
     assert!(cli.succeeds("apply -auto-approve").contains("0 added, 1 changed, 0 destroyed"));
-    cli.edit(VAULT, "");
+    cli.edit("= \"vault\"", "= \"safe\"");
+    cli.fails("plan", "needs object_lock");
+    cli.edit(&VAULT.replace("= \"vault\"", "= \"safe\""), "");
     cli.fails("apply -auto-approve", "has object lock");
 
     // A saved plan spares the bucket that has taken the name since.

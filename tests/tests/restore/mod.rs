@@ -255,6 +255,9 @@ async fn cluster_is_restored_under_running_guests() {
     for refused in [
         lab.alice.act(&instance("keeps"), "stop").await,
         lab.alice.delete(&instance("halts")).await,
+        lab.alice
+            .delete_bucket(&Urn::in_workspace(Kind::ObjectStorageAccount, "acme", "w1", "assets"), "photos")
+            .await,
         lab.alice.put(&Urn::in_tenant(Kind::Workspace, "acme", "w9"), &json!({})).await.map(|_| ()),
     ] {
         let message = refused.expect_err("it is read-only").to_string();

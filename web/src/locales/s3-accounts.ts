@@ -14,6 +14,7 @@ export const en = {
   objects: "Objects",
   endpoint: "Endpoint",
   publicUrl: "Public URL",
+  publicUrlHint: "Followed by /BUCKET/KEY, it serves the objects that you make public. Buckets are private by default.",
   canonicalUserId: "Canonical user ID",
 
   deleteHint: "Its access keys stop working.",
@@ -84,6 +85,7 @@ export const fr: typeof en = {
   objects: "Objets",
   endpoint: "Endpoint",
   publicUrl: "URL publique",
+  publicUrlHint: "Suivie de /BUCKET/CLÉ, elle donne accès aux objets que vous rendez publics. Les buckets sont privés par défaut.",
   canonicalUserId: "ID d’utilisateur canonique",
 
   deleteHint: "Ses clés d’accès cesseront de fonctionner.",

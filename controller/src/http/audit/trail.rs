@@ -1,6 +1,6 @@
 //! Selects the refused requests that belong in the audit trail, and names their action and subject as those of accepted ones are named.
 
-use rempart_api::{dry_run, workflow};
+use rempart_api::{Kind, Urn, dry_run, object_storage, workflow};
 use rempart_model::RefusedCall;
 
 use super::{RefusedRequest, truncate};
@@ -28,15 +28,40 @@ impl RefusedRequest<'_> {
             Some(RouteTarget::Workflow(urn, name)) => (name.to_owned(), urn.to_string()),
             _ => (self.method.to_owned(), path.to_owned()),
         };
+        let (action, subject) =
+            bucket_change(self.method, path, query).unwrap_or((action, printable(&subject)));
         Some(RefusedCall {
             request_id: self.request_id,
             actor: self.subject.to_owned(),
             action: truncate(&action).to_owned(),
-            // Anyone can choose this text, and a tenant's administrators read it.
-            subject: truncate(&subject.replace(|sign: char| !sign.is_ascii_graphic(), "?")).to_owned(),
+            subject: truncate(&subject).to_owned(),
             status: self.status,
             reason: self.why.to_owned(),
         })
+    }
+}
+
+/// Replaces all but visible ASCII characters. Anyone can choose a path, and a tenant's administrators read it.
+fn printable(text: &str) -> String {
+    text.replace(|sign: char| !sign.is_ascii_graphic(), "?")
+}
+
+/// Returns the action and the subject of a request that changes a bucket of an S3 account.
+fn bucket_change(method: &str, path: &str, query: &str) -> Option<(String, String)> {
+    let path = printable(path.strip_prefix(object_storage::PROVIDER)?);
+    let segments: Vec<&str> = path.split('/').collect();
+    let ["", "v1", "tenants", tenant, "workspaces", workspace, _, account, "buckets", ref rest @ ..] =
+        segments[..]
+    else {
+        return None;
+    };
+    let account = Urn::in_workspace(Kind::ObjectStorageAccount, tenant, workspace, account);
+    let purges = query.split('&').any(|pair| pair == "purge=true");
+    let action = if purges { "purge-bucket" } else { "delete-bucket" };
+    match (method, rest) {
+        ("POST", []) => Some(("create-bucket".to_owned(), account.to_string())),
+        ("DELETE", [bucket]) => Some((action.to_owned(), format!("bucket {bucket}: {account}"))),
+        _ => None,
     }
 }
 
@@ -64,6 +89,12 @@ fn refusals_are_named_like_accepted_requests_unless_they_are_routine() {
     ] {
         assert_eq!(named("forbidden", method, path, "", true).as_deref(), Some(expected));
     }
+    let bucket = format!("{}/W/accounts/a/buckets/b", object_storage::PROVIDER);
+    let account = Urn::in_workspace(Kind::ObjectStorageAccount, "t", "w", "a");
+    assert_eq!(
+        named("conflict", "DELETE", &bucket, "purge=true", true),
+        Some(format!("purge-bucket bucket b: {account}").replace("v1/tenants/t/workspaces/w", "W"))
+    );
     let instance = "seca.compute/W/instances/a";
     assert_eq!(named("forbidden", "GET", instance, "", false), None);
     assert!(named("forbidden", "DELETE", instance, "dryRun=true", true).is_some());

@@ -35,7 +35,14 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
     delete["responses"]["202"] =
         json!({ "description": "The purge is not finished. Repeat the request until it returns 204 or 404" });
     let description = "Also deletes the objects, with their versions. Without it, the bucket must be empty";
-    delete["parameters"] = json!([query_parameter("purge", json!({ "type": "boolean" }), description)]);
+    delete["parameters"] = json!([
+        query_parameter("purge", json!({ "type": "boolean" }), description),
+        query_parameter(
+            "createdAt",
+            json!({ "type": "string", "format": "date-time" }),
+            "The bucket's creation time. Send it with a purge, so that a repeated request spares a later bucket of the same name"
+        ),
+    ]);
     let parameters = [&account[..], &[path_parameter("bucket", 63)]].concat();
     paths.insert(
         object_storage::BUCKET.to_owned(),

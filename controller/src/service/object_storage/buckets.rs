@@ -2,10 +2,11 @@
 //!
 //! Deleting a bucket needs no permission to delete resources, because a caller who may change the account could also use its key.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use rempart_api::Urn;
 use rempart_api::object_storage::{Bucket, BucketList, CreateBucket, is_bucket_name};
+use rempart_api::{Timestamp, Urn};
 use rempart_model::{
     AuditCommand, BucketCall, ClusterVersion, FieldError, Object, Refusal, RefusalClass, VerbSet, message,
 };
@@ -19,14 +20,63 @@ use crate::service::{Caller, Fault, Service, ServiceError};
 /// The time for which one request waits for a purge. It is well below the timeouts of clients and proxies.
 const PURGE_WAIT: Duration = Duration::from_secs(10);
 
-async fn find(gateway: &ObjectGateway, account: &Object, name: &str) -> Result<GatewayBucket, ServiceError> {
-    Box::pin(gateway.bucket(account.uid, name)).await?.ok_or_else(|| {
-        let why = message!("s3.no-such-bucket", "{} has no bucket of that name", account.urn);
-        Refusal::new(RefusalClass::NotFound, why).into()
-    })
+/// The gateway, and the account whose buckets a caller may use.
+struct AccountAtGateway {
+    gateway: Arc<ObjectGateway>,
+    account: Arc<Object>,
+}
+
+impl AccountAtGateway {
+    /// Returns the bucket of this name, if it was created at `created_at` or that is absent.
+    async fn find(&self, name: &str, created_at: Option<Timestamp>) -> Result<GatewayBucket, ServiceError> {
+        let bucket = Box::pin(self.gateway.bucket(self.account.uid, name)).await?;
+        let why = match bucket {
+            None => message!("s3.no-such-bucket", "{} has no bucket of that name", self.account.urn),
+            Some(bucket) if created_at.is_some() && bucket.summary().created_at != created_at => {
+                message!(
+                    "s3.bucket-recreated",
+                    "bucket {name} was deleted; the one that has its name now was left alone"
+                )
+            }
+            Some(bucket) => return Ok(bucket),
+        };
+        Err(Refusal::new(RefusalClass::NotFound, why).into())
+    }
 }
 
 impl Service {
+    async fn at_gateway(
+        &self,
+        caller: &Caller,
+        urn: &Urn,
+        verbs: VerbSet,
+    ) -> Result<AccountAtGateway, ServiceError> {
+        let state = self.state_for_account(caller, urn, verbs).await?;
+        // Buckets are not in the log, whose rules would refuse a change until a restored cluster is resumed.
+        if verbs != VerbSet::GET {
+            state.check_batches_are_accepted()?;
+        }
+        let account = state.get(urn).cloned().ok_or_else(|| ServiceError::not_found(urn))?;
+        Ok(AccountAtGateway { gateway: self.inner.gateways.get(&state)?, account })
+    }
+
+    /// Deletes a bucket if it is empty, and returns whether it was.
+    async fn delete_if_empty(
+        &self,
+        request_id: Uuid,
+        caller: &Caller,
+        owner: &AccountAtGateway,
+        bucket: &GatewayBucket,
+    ) -> Result<bool, ServiceError> {
+        let Bucket { name, objects, .. } = bucket.summary();
+        // The gateway would also delete a bucket that has only the parts of unfinished uploads.
+        let is_deleted = objects == 0 && Box::pin(owner.gateway.delete_if_empty(bucket)).await?;
+        if is_deleted {
+            self.audit_bucket(request_id, caller, "delete-bucket", &owner.account.urn, &name).await;
+        }
+        Ok(is_deleted)
+    }
+
     /// Records a change of a bucket. Only the gateway knows whether it accepts one, so this follows its answer.
     async fn audit_bucket(
         &self,
@@ -53,8 +103,8 @@ impl Service {
     }
 
     pub(crate) async fn list_buckets(&self, caller: &Caller, urn: &Urn) -> Result<BucketList, ServiceError> {
-        let (state, account) = self.account(caller, urn, VerbSet::GET).await?;
-        let buckets = Box::pin(self.inner.gateways.get(&state)?.buckets(account.uid)).await?;
+        let AccountAtGateway { gateway, account } = self.at_gateway(caller, urn, VerbSet::GET).await?;
+        let buckets = Box::pin(gateway.buckets(account.uid)).await?;
         Ok(BucketList { items: buckets.iter().map(GatewayBucket::summary).collect() })
     }
 
@@ -64,10 +114,9 @@ impl Service {
         urn: &Urn,
         name: &str,
     ) -> Result<Bucket, ServiceError> {
-        let (state, account) = self.account(caller, urn, VerbSet::GET).await?;
-        let gateway = self.inner.gateways.get(&state)?;
-        let bucket = find(&gateway, &account, name).await?;
-        let has_lock = Box::pin(gateway.has_object_lock(&bucket)).await?;
+        let owner = self.at_gateway(caller, urn, VerbSet::GET).await?;
+        let bucket = owner.find(name, None).await?;
+        let has_lock = Box::pin(owner.gateway.has_object_lock(&bucket)).await?;
         Ok(Bucket { object_lock: Some(has_lock), ..bucket.summary() })
     }
 
@@ -78,8 +127,7 @@ impl Service {
         urn: &Urn,
         bucket: &CreateBucket,
     ) -> Result<(), ServiceError> {
-        let (state, account) = self.account(caller, urn, VerbSet::PUT).await?;
-        let gateway = self.inner.gateways.get(&state)?;
+        let AccountAtGateway { gateway, account } = self.at_gateway(caller, urn, VerbSet::PUT).await?;
         let name = &bucket.name;
         let invalid = || {
             let why = message!(
@@ -120,13 +168,11 @@ impl Service {
         caller: &Caller,
         urn: &Urn,
         name: &str,
+        created_at: Option<Timestamp>,
     ) -> Result<(), ServiceError> {
-        let (state, account) = self.account(caller, urn, VerbSet::PUT).await?;
-        let gateway = self.inner.gateways.get(&state)?;
-        let bucket = find(&gateway, &account, name).await?;
-        // The gateway would also delete a bucket that has only the parts of unfinished uploads.
-        if bucket.summary().objects == 0 && Box::pin(gateway.delete_if_empty(&bucket)).await? {
-            self.audit_bucket(request_id, caller, "delete-bucket", urn, name).await;
+        let owner = self.at_gateway(caller, urn, VerbSet::PUT).await?;
+        let bucket = owner.find(name, created_at).await?;
+        if self.delete_if_empty(request_id, caller, &owner, &bucket).await? {
             return Ok(());
         }
         let why = message!(
@@ -143,19 +189,18 @@ impl Service {
         caller: &Caller,
         urn: &Urn,
         name: &str,
+        created_at: Option<Timestamp>,
     ) -> Result<bool, ServiceError> {
         let deadline = Instant::now() + PURGE_WAIT;
-        let (state, account) = self.account(caller, urn, VerbSet::PUT).await?;
-        let gateway = self.inner.gateways.get(&state)?;
+        let owner = self.at_gateway(caller, urn, VerbSet::PUT).await?;
         // A repeated request waits here for the purge that the first one has begun.
-        let Ok(turn) = timeout_at(deadline, gateway.purges.take_turn(account.uid)).await else {
+        let Ok(turn) = timeout_at(deadline, owner.gateway.purges.take_turn(owner.account.uid)).await else {
             return Ok(false);
         };
-        let bucket = find(&gateway, &account, name).await?;
-        self.inner.replica.state().check_bucket_holds_no_backups(&account, name)?;
-        if Box::pin(gateway.has_object_lock(&bucket)).await? {
-            if bucket.summary().objects == 0 && Box::pin(gateway.delete_if_empty(&bucket)).await? {
-                self.audit_bucket(request_id, caller, "delete-bucket", urn, name).await;
+        let bucket = owner.find(name, created_at).await?;
+        self.inner.replica.state().check_bucket_holds_no_backups(&owner.account, name)?;
+        if Box::pin(owner.gateway.has_object_lock(&bucket)).await? {
+            if self.delete_if_empty(request_id, caller, &owner, &bucket).await? {
                 return Ok(true);
             }
             let why = message!(
@@ -169,7 +214,7 @@ impl Service {
         // The gateway continues without its client, so the turn must outlast the request.
         let purge = tokio::spawn(async move {
             let _turn = turn;
-            gateway.delete_with_objects(&bucket).await.map_err(ServiceError::from)
+            owner.gateway.delete_with_objects(&bucket).await.map_err(ServiceError::from)
         });
         match timeout_at(deadline, purge).await {
             Ok(ended) => ended.unwrap_or(Err(ServiceError::Fault(Fault::ObjectGateway))).map(|()| true),

@@ -73,7 +73,12 @@ function Account({ view, scope }: Props) {
       <dl class="facts long">
         <Fact term={t.endpoint}>{status.endpoint && <CopyRow text={status.endpoint} />}</Fact>
         <Fact term={t.region}>{status.region && <CopyRow text={status.region} />}</Fact>
-        <Fact term={t.publicUrl}>{status.publicUrl && <CopyRow text={status.publicUrl} />}</Fact>
+        {status.publicUrl && (
+          <Fact term={t.publicUrl}>
+            <CopyRow text={status.publicUrl} />
+            <p class="note">{t.publicUrlHint}</p>
+          </Fact>
+        )}
         <Fact term={t.canonicalUserId}>
           <code>{status.canonicalUserId}</code>
         </Fact>

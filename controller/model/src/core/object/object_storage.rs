@@ -56,6 +56,11 @@ pub struct AccountDetail {
 }
 
 impl AccountDetail {
+    /// Returns the key that has this name or ID.
+    pub fn key(&self, name_or_id: &str) -> Option<&AccessKey> {
+        self.keys.iter().find(|key| key.is_named(name_or_id))
+    }
+
     /// Returns the ID of the newest main key that the gateway has.
     pub fn current_key(&self) -> Option<&str> {
         self.keys.iter().rfind(|key| key.active && key.limits.is_none()).map(|key| key.access_key.as_str())

@@ -72,7 +72,7 @@ impl Plan<RevokeAccessKey, ObjectStorageAccountSpec> for Planner<'_> {
     fn plan(&mut self, urn: &Urn, request: &RevokeAccessKey) -> Result<(), Refusal> {
         let text = request.access_key.trim();
         let detail = self.state().get(urn).and_then(|account| account.account_detail());
-        let named = detail.and_then(|detail| detail.keys.iter().find(|key| key.is_named(text)));
+        let named = detail.and_then(|detail| detail.key(text));
         let key = named.map_or(text, |key| &key.access_key).to_owned();
         self.change(BatchStep::RevokeAccessKey { urn: urn.clone(), key }, VerbSet::PUT, "change")
     }
