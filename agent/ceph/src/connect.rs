@@ -15,7 +15,7 @@ use crate::monitors::{self, MonitorMap};
 use crate::pool::{CONFIG_FILE, KEYRING_FILE, PoolRecord, RECORD_FILE, client_config, storage_pool_id};
 use crate::status::PoolName;
 use crate::tool::ClusterAccess;
-use crate::{CephError, CephPool, files};
+use crate::{CephError, CephPool, files, secure_mode};
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(90);
 const RBD_PROFILE: &str = "profile rbd";
@@ -223,8 +223,10 @@ fn authorise(
         existing => existing?,
     };
     let mut caps = existing.as_ref().map(|entry| entry.caps.clone()).unwrap_or_default();
-    let others =
-        crate::maintenance::GRANTS.into_iter().chain([crate::revocation::GRANT]).map(|grant| ("mon", grant));
+    let others = crate::maintenance::GRANTS
+        .into_iter()
+        .chain([crate::revocation::GRANT, secure_mode::GRANT])
+        .map(|grant| ("mon", grant));
     for (service, grant) in [("mon", RBD_PROFILE), ("mon", crate::blocklist::GRANT), ("osd", &pool_grant)]
         .into_iter()
         .chain(others)
@@ -258,6 +260,7 @@ fn authorise(
     let Some(AuthEntry { key, .. }) = entry else {
         refuse!("Ceph returned no key for {entity}; check it with: ceph auth get {entity}");
     };
+    secure_mode::require_of_user(admin, &entity)?;
     Ok(CephxKey { entity, secret: key })
 }
 
@@ -283,7 +286,7 @@ fn check_write(pool: &CephPool, host_name: &str) -> Result<(), CephError> {
     };
     created.and_then(|_| pool.rbd(&["rm", "--no-progress", &image], WRITE_TIMEOUT)).map(drop).map_err(|error| {
         CephError::Refused(format!(
-            "client.{user} cannot write to Ceph pool {name}: {error}. The pool must be replicated and active (ceph status), and \
+            "client.{user} cannot write to Ceph pool {name}: {error}. The pool must be replicated and active (ceph status), the OSDs must accept the mode secure on protocol v2, and \
              the user needs the capabilities mon '{RBD_PROFILE}' osd '{RBD_PROFILE} pool={name}'",
             user = pool.user,
             name = pool.pool,

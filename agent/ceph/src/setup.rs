@@ -29,7 +29,7 @@ use crate::connect::{WriteCheck, check_name, connect_with};
 use crate::error::refuse;
 use crate::monitors::MonitorMap;
 use crate::tool::ClusterAccess;
-use crate::{CephError, ConnectArguments, files};
+use crate::{CephError, CephPool, ConnectArguments, files, monitors, secure_mode};
 
 pub(crate) use token::join_token;
 
@@ -127,6 +127,7 @@ pub(crate) fn run(arguments: &SetupArguments, data_dir: &Path, host: &str) -> Re
         config.monitors = map.addresses();
         config.save()?;
     }
+    secure_mode::require(&admin)?;
     osd::add_all(&admin, &disks, encryption.as_ref())?;
     warn_of_unencrypted_disks(&admin)?;
 
@@ -147,6 +148,14 @@ pub(crate) fn run(arguments: &SetupArguments, data_dir: &Path, host: &str) -> Re
 
 fn local_admin() -> ClusterAccess {
     ClusterAccess { config: CONFIG.into(), user: "admin".to_owned(), keyring: Some(ADMIN_KEYRING.into()) }
+}
+
+/// Returns the administrator's access if this command has made the server a monitor of the pool's cluster.
+pub(crate) fn admin_of(pool: &CephPool) -> Option<ClusterAccess> {
+    let own = files::read(Path::new(CONFIG)).ok().filter(|config| config.starts_with(server::MARK))?;
+    let connection = files::read(&pool.config_file()).ok()?;
+    let is_same = monitors::option(&own, "fsid") == monitors::option(&connection, "fsid");
+    (is_same && Path::new(ADMIN_KEYRING).exists()).then(local_admin)
 }
 
 /// Creates the pool unless it exists. Its replication comes from the defaults in the monitors' configuration.
@@ -213,7 +222,7 @@ fn await_daemon(unit: &str, mut is_ready: impl FnMut() -> Result<bool, CephError
         if Instant::now() > deadline || systemd::has_failed(unit) {
             refuse!(
                 "{unit} did not join the cluster{cause}; see journalctl -u {unit} and /var/log/ceph, check the clocks and that \
-                 TCP ports 3300, 6789 and 6800-7568 are open, then repeat this command"
+                 TCP ports 3300 and 6800-7568 are open, then repeat this command"
             );
         }
         std::thread::sleep(Duration::from_secs(2));

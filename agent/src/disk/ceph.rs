@@ -9,7 +9,7 @@ use super::{DiskError, usage};
 use crate::desired::{Volume, VolumePool};
 use addresses::AddressHistory;
 use parking_lot::Mutex;
-use rempart_ceph::{CephError, CephPool, Health, PoolStatus};
+use rempart_ceph::{CephError, CephPool, CephTraffic, Health, PoolStatus};
 use rempart_proto::agent::v1 as wire;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -24,6 +24,8 @@ const MIN_PAUSE: Duration = Duration::from_secs(15);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 /// The pause as a multiple of the last check's duration, so that a slow host keeps most of its CPU for guests.
 const PAUSE_FACTOR: u32 = 4;
+/// The pause between two checks of a cluster's encryption, unless it is switching.
+const TRAFFIC_PAUSE: Duration = Duration::from_secs(600);
 /// Time for which the start of a guest waits until the controllers know a new address of this host.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
 const REPORT_POLL: Duration = Duration::from_millis(50);
@@ -50,6 +52,8 @@ struct Checks {
     pools: BTreeMap<String, PoolCheck>,
     /// Whether each pool was full at its last check, by its id.
     full: BTreeMap<Uuid, bool>,
+    /// The protection of each pool's traffic with the time of its check, by the pool's id.
+    traffic: BTreeMap<Uuid, (Instant, CephTraffic)>,
     /// See [`CephPools::take_unblocked`].
     unblocked: bool,
 }
@@ -233,6 +237,24 @@ impl CephPools {
         pool.status().inspect(|status| _ = self.checks.lock().full.insert(pool.id, status.is_full))
     }
 
+    /// Returns whether a pool's traffic is encrypted, and continues the switch of a cluster that predates that. Blocks.
+    fn is_encrypted(&self, pool: &CephPool) -> bool {
+        let known = self.checks.lock().traffic.get(&pool.id).copied();
+        let mut traffic = known.map(|(_, traffic)| traffic);
+        if known.is_none_or(|(at, last)| last == CephTraffic::Switching || at.elapsed() > TRAFFIC_PAUSE) {
+            match pool.secure_traffic(&self.host) {
+                Ok(found) => {
+                    self.checks.lock().traffic.insert(pool.id, (Instant::now(), found));
+                    traffic = Some(found);
+                }
+                Err(error) => {
+                    tracing::warn!(pool = pool.pool, %error, "cannot check Ceph's encryption; retrying")
+                }
+            }
+        }
+        traffic == Some(CephTraffic::Encrypted)
+    }
+
     /// Passes a change of the drain on, and queries the pool's status. Blocks.
     fn check(&self, name: &str, drained: Option<bool>) {
         let pool = CephPool::load(&self.path(name)).map_err(|error| error.to_string());
@@ -247,7 +269,7 @@ impl CephPools {
         let started = Instant::now();
         let status = pool.and_then(|pool| {
             let status = self.query(&pool).map_err(|error| error.to_string())?;
-            Ok(report(pool.id, &own, status))
+            Ok(report(pool.id, &own, status, self.is_encrypted(&pool)))
         });
         let due = Instant::now() + (started.elapsed() * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
         let unusable = |trouble| wire::Pool {
@@ -273,7 +295,7 @@ impl CephPools {
     }
 }
 
-fn report(id: Uuid, own: &BTreeSet<IpAddr>, status: PoolStatus) -> wire::Pool {
+fn report(id: Uuid, own: &BTreeSet<IpAddr>, status: PoolStatus, is_encrypted: bool) -> wire::Pool {
     let PoolStatus { used_bytes, free_bytes, health, blocklist, .. } = status;
     if let Some(&address) = own.intersection(&blocklist).next() {
         let trouble = format!(
@@ -295,7 +317,7 @@ fn report(id: Uuid, own: &BTreeSet<IpAddr>, status: PoolStatus) -> wire::Pool {
     wire::Pool {
         id: id.to_string(),
         disk: Some(usage::of_capacity((used_bytes + free_bytes) >> 20, free_bytes >> 20)),
-        ceph: Some(wire::CephHealth { state: state.into(), checks }),
+        ceph: Some(wire::CephHealth { state: state.into(), checks, is_encrypted }),
         ..wire::Pool::default()
     }
 }

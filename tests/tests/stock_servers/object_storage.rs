@@ -32,7 +32,7 @@ pub(super) async fn check(servers: &StockServers) {
          rempart s3 create-key assets app --bucket photos
          rempart s3 settings assets --key app >settings",
     );
-    servers.run(&curl(&format!("-X PUT -H content-type:text/plain -d {CANARY}")));
+    assert!(!is_stored_in_clear_text(servers));
     assert_eq!(servers.run(&curl("")), CANARY);
     servers.log_progress("the gateway has stored an object");
     for server in SERVERS {
@@ -41,6 +41,8 @@ pub(super) async fn check(servers: &StockServers) {
         servers.on(server, &find);
         servers.run(&format!("! grep -qaF -e {CANARY} -e bluestore server-{server}/spare.img"));
     }
+
+    earlier_cluster_switches_to_secure_mode(servers).await;
 
     // Without the second monitor there is no majority. The server must still let its operator in, and start its agent.
     servers.on(2, "systemctl stop ceph-mon@server-2");
@@ -73,6 +75,34 @@ pub(super) async fn check(servers: &StockServers) {
     let commands = manual.split("```").find(|block| block.contains("token export")).expect("the commands");
     servers.on(2, &commands.replace("/dev/sdb", "/dev/vdc"));
     assert_eq!(servers.on(2, &format!("head -n 1 /dev/mapper/ceph-osd-$({UUID})")), "bluestore block device");
+}
+
+/// Stores the object, and returns whether its name or content has crossed the servers' network in clear text.
+fn is_stored_in_clear_text(servers: &StockServers) -> bool {
+    let put = curl(&format!("-X PUT -H content-type:text/plain -d {CANARY}"));
+    servers.capture(&put).windows(CANARY.len()).any(|bytes| bytes == CANARY.as_bytes())
+}
+
+async fn earlier_cluster_switches_to_secure_mode(servers: &StockServers) {
+    // Release 0.5.0 left Ceph's defaults.
+    servers.on(2, "systemctl stop rempart-agent");
+    servers.on(
+        1,
+        "systemctl stop rempart-agent
+         { for mode in cluster service client; do echo config rm global ms_${mode}_mode; done
+           echo config-key rm rempart/secure-since; echo osd down 0 1; } | ceph",
+    );
+    let put = curl(&format!("-X PUT -H content-type:text/plain -d {CANARY}"));
+    servers.wait_for(&put).await;
+    assert!(is_stored_in_clear_text(servers));
+    let daemons = SERVERS.map(|server| servers.on(server, "pgrep ceph-osd; systemctl start rempart-agent"));
+    let is_switched = r#"since=$(ceph config-key get rempart/secure-since) &&
+        ceph osd dump -f json | jq -e "all(.osds[]; .up == 1 and .up_from > $since)""#;
+    servers.wait_on(1, is_switched).await;
+    servers.wait_for(&put).await;
+    assert!(!is_stored_in_clear_text(servers));
+    assert_eq!(SERVERS.map(|server| servers.on(server, "pgrep ceph-osd")), daemons);
+    servers.log_progress("a cluster in clear text has switched to secure mode");
 }
 
 fn set_up(servers: &StockServers) {

@@ -235,6 +235,17 @@ impl StockServers {
         stdout_of(&mut self.shell(script)).trim().to_owned()
     }
 
+    /// Runs a script in [`StockServers::shell`], and returns the frames that the first server has sent and received meanwhile.
+    pub(super) fn capture(&self, script: &str) -> Vec<u8> {
+        self.run(&format!(
+            "rm -f capture.log; tcpdump -i server-1 -Z root -B 65536 --immediate-mode -w capture 2>capture.log &
+             trap 'kill $!; wait' EXIT
+             until grep -qs listening capture.log; do kill -0 $!; sleep 0.1; done
+             {script}"
+        ));
+        fs::read(self.path("capture")).expect("a capture")
+    }
+
     /// Repeats a script until it succeeds.
     pub(super) async fn wait_for(&self, script: &str) {
         until_some(script, TIMEOUT, || async {

@@ -19,8 +19,8 @@ use crate::{CephError, files};
 
 /// Five monitors tolerate two failures; more would only slow down elections.
 const MAX_MONITORS: usize = 5;
-const PORT_V2: u16 = 3300;
-const PORT_V1: u16 = 6789;
+/// The port of protocol version 2. Version 1 cannot encrypt, so it is not served.
+const PORT: u16 = 3300;
 
 /// Staging directories of a new cluster's monitor, and of one that joins.
 const FIRST_STAGING: &str = "/var/lib/ceph/mon/.first";
@@ -39,8 +39,9 @@ fn database_dir(host: &str) -> PathBuf {
 /// Stages the keys and the first monitor of a new cluster, and writes `ceph.conf`.
 pub(super) fn create_cluster(host: &str, address: IpAddr) -> Result<(), CephError> {
     let staging = empty_staging(FIRST_STAGING)?;
-    let [v2, v1] = [PORT_V2, PORT_V1].map(|port| SocketAddr::new(address, port));
-    let config = ServerConfig { fsid: Uuid::new_v4(), host: host.to_owned(), address, monitors: vec![v2] };
+    let endpoint = SocketAddr::new(address, PORT);
+    let config =
+        ServerConfig { fsid: Uuid::new_v4(), host: host.to_owned(), address, monitors: vec![endpoint] };
     files::replace(&staging.join("ceph.conf"), &config.render(), 0o600)?;
 
     let all = "allow *";
@@ -55,7 +56,7 @@ pub(super) fn create_cluster(host: &str, address: IpAddr) -> Result<(), CephErro
         .argument(staging.join("admin.keyring"))
         .run()?;
     ToolCall::new("monmaptool", &["--create", "--fsid", &config.fsid.to_string()])
-        .arguments(&["--addv", host, &format!("[v2:{v2},v1:{v1}]")])
+        .arguments(&["--addv", host, &format!("[v2:{endpoint}]")])
         .argument(staging.join("monmap"))
         .run()?;
     create_database(staging, &staging.join("ceph.conf"), host)?;

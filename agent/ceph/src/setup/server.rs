@@ -19,7 +19,7 @@ pub(super) const MONITORS_DIR: &str = "/var/lib/ceph/mon";
 pub(super) const OSDS_DIR: &str = "/var/lib/ceph/osd";
 
 /// The first line of the configuration, which distinguishes it from that of another cluster.
-const MARK: &str = "# Written by rempart-agent ceph setup.";
+pub(super) const MARK: &str = "# Written by rempart-agent ceph setup.";
 const PACKAGES: &str = "ceph-mon ceph-mgr ceph-osd qemu-block-extra";
 
 /// This server's place in the cluster.
@@ -96,6 +96,7 @@ fsid = {fsid}
 {monitors}
 ms_bind_ipv4 = {ipv4}
 ms_bind_ipv6 = {ipv6}
+ms_bind_msgr1 = false
 
 [mon]
 public_addr = {address}
