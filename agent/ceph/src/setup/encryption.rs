@@ -10,6 +10,7 @@
 use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -26,6 +27,7 @@ use crate::{CephError, files};
 
 /// The file in the agent's data directory that has the public half of the recovery key.
 pub const RECOVERY_RECIPIENT_FILE: &str = "recovery-recipient";
+const RECIPIENT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The means with which this server protects the passphrases of its disks.
 pub(super) struct Encryption {
@@ -54,14 +56,7 @@ impl Encryption {
             );
         }
         ToolCall::new("cryptsetup", &["--version"]).run()?;
-        let Ok(recovery) =
-            fs::read_to_string(data_dir.join(RECOVERY_RECIPIENT_FILE)).unwrap_or_default().parse()
-        else {
-            refuse!(
-                "the recovery kit must be able to open new disks, but the agent has not received its public key; check with \
-                 rempart status that the controllers are upgraded and this host is connected, then repeat this command"
-            );
-        };
+        let recovery = await_recipient(&data_dir.join(RECOVERY_RECIPIENT_FILE))?;
         let encryption = Encryption { recovery, has_tpm: Path::new("/dev/tpmrm0").exists() };
         if !encryption.has_tpm {
             report("This server has no TPM, so its system disk can reveal its data disks. Continuing");
@@ -88,6 +83,24 @@ impl Encryption {
             .map_err(CephError::at(RECOVERY_RECIPIENT_FILE))?;
         let lockbox = CephxKey::generate(format!("client.osd-lockbox.{osd}"))?;
         Ok(DiskKeys { osd, sealed: self.seal(&passphrase)?, passphrase, lockbox, spare })
+    }
+}
+
+/// Reads the public half of the recovery key. An agent that has just joined may not have received it yet.
+fn await_recipient(path: &Path) -> Result<Recipient, CephError> {
+    if !path.exists() {
+        report("Waiting for the agent to reach the controllers");
+    }
+    let deadline = Instant::now() + RECIPIENT_TIMEOUT;
+    loop {
+        match fs::read_to_string(path).unwrap_or_default().parse() {
+            Ok(recipient) => return Ok(recipient),
+            Err(_) if Instant::now() < deadline => std::thread::sleep(Duration::from_secs(1)),
+            Err(_) => refuse!(
+                "the recovery kit must be able to open new disks, but the agent has not received its public key; check with \
+                 rempart status that the controllers are upgraded and this host is connected, then repeat this command"
+            ),
+        }
     }
 }
 
