@@ -75,9 +75,9 @@ fn set_secure(admin: &ClusterAccess, section: &str, options: &[&str]) -> Result<
     admin.call("ceph", &["config", "assimilate-conf", "-i", "-"]).input(config).run().map(drop)
 }
 
-/// Makes a user's clients, including the QEMU of guests, insist on encryption.
+/// Makes a user's clients, including the QEMU of guests, insist on encryption, unless the OSDs already do.
 pub(crate) fn require_of_user(admin: &ClusterAccess, entity: &str) -> Result<(), CephError> {
-    set_secure(admin, entity, &["ms_client_mode"])
+    if refuses_clear_text(admin)? { Ok(()) } else { set_secure(admin, entity, &["ms_client_mode"]) }
 }
 
 /// Makes all new connections of the cluster encrypted, once. Returns the epoch of the OSD map at which that happened.
@@ -109,7 +109,12 @@ impl OsdMap {
     fn is_calm(&self) -> bool {
         let is_ready =
             |osd: &Osd| (osd.up == 1 || osd.r#in == 0) && !osd.state.iter().any(|flag| flag == "noup");
-        !self.flags.contains("noup") && self.crush_node_flags.is_empty() && self.osds.iter().all(is_ready)
+        // An OSD learns of the mark from another one.
+        let has_peer = self.osds.iter().filter(|osd| osd.up == 1).count() > 1;
+        has_peer
+            && !self.flags.contains("noup")
+            && self.crush_node_flags.is_empty()
+            && self.osds.iter().all(is_ready)
     }
 }
 
