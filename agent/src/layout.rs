@@ -4,6 +4,7 @@
 //! data-dir/                       0711
 //!   lock                          held for as long as an agent runs
 //!   identity/                     0700  this host's key and certificate (see `identity`); files 0600
+//!   identity/tunnel-keys/<n>            the private keys of its tunnels, by generation (see `networks::encryption`)
 //!   ledger/                       0700  the desired state (see `ledger`)
 //!   network-policy.json           the network policy that the controllers sent last
 //!   recovery-recipient            the public half of the recovery key, for `rempart-agent ceph setup`
@@ -157,6 +158,11 @@ impl DataDir {
     /// Returns the directory of this host's key and certificate.
     pub fn identity_dir(&self) -> PathBuf {
         self.root.join("identity")
+    }
+
+    /// Returns the directory of the private keys of this host's tunnels.
+    pub fn tunnel_keys_dir(&self) -> PathBuf {
+        self.identity_dir().join("tunnel-keys")
     }
 
     /// Returns the directory with the IDs of the offered GPUs.

@@ -194,7 +194,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let network = arguments.network.host(host.data.root());
 
     let plane = network.clone().map(|network| DataPlane::new(network, tokio::runtime::Handle::current()));
-    let networks = plane.map(|plane| Networks::new(plane, ledger.clone(), host.data.network_policy_file()));
+    let networks = plane.map(|plane| Networks::new(plane, ledger.clone(), host.data.clone()));
     let ceph = CephPools::new(host.data.pools_dir(), arguments.host.clone(), boot_id.clone());
     let volumes = Volumes {
         data: host.data.clone(),

@@ -13,6 +13,7 @@
 //! network is never removed while a guest is in it.
 
 mod check;
+mod encryption;
 mod health;
 mod host_rules;
 mod migration;
@@ -22,14 +23,14 @@ mod public_addresses;
 pub use migration::GuestConnections;
 
 use crate::admission::AdmissionState;
+use crate::layout::DataDir;
 use crate::ledger::SharedLedger;
 use crate::stop::StopSignal;
 use parking_lot::Mutex;
-use rempart_net::{ConnectionUsage, DataPlane, Error, NatTraffic, Network, Traffic};
-use rempart_proto::agent::v1::{CheckResult, HostSurvey, MemberHealth, NetworkCheck};
+use rempart_net::{ConnectionUsage, DataPlane, Error, NatTraffic, Network, Traffic, TunnelOrder};
+use rempart_proto::agent::v1::{CheckResult, HostSurvey, MemberHealth, NetworkCheck, TunnelReport};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr, TcpStream};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
@@ -83,12 +84,14 @@ pub struct Networks {
     reports: NetworkReports,
     /// The public addresses that this host holds, and therefore claims.
     held: watch::Sender<BTreeSet<IpAddr>>,
-    /// The file that keeps the policy across restarts, so that guests stay online and filtered without the controllers.
-    policy_file: PathBuf,
+    /// It keeps the policy and the keys across restarts, so that guests stay online and filtered without the controllers.
+    data: DataDir,
     policy_changed: Notify,
     /// The network check that the controllers are running.
     check: watch::Sender<Option<NetworkCheck>>,
     check_result: Mutex<Option<CheckResult>>,
+    tunnel_order: watch::Sender<Option<TunnelOrder>>,
+    tunnel_report: Mutex<Option<TunnelReport>>,
 }
 
 /// The reports on a host's networks that its session passes on. Each is `None` until it is known.
@@ -106,8 +109,10 @@ type NetworkSlot = Arc<Mutex<Option<Arc<Network>>>>;
 
 impl Networks {
     /// Creates the manager, which changes nothing until [`Networks::run`].
-    pub fn new(plane: DataPlane, ledger: SharedLedger, policy_file: PathBuf) -> Arc<Self> {
-        plane.set_policy(policy::load(&policy_file));
+    pub fn new(plane: DataPlane, ledger: SharedLedger, data: DataDir) -> Arc<Self> {
+        let policy = policy::load(&data.network_policy_file());
+        let tunnel_order = watch::Sender::new(policy.tunnels.clone());
+        plane.set_policy(policy);
         Arc::new(Self {
             plane,
             ledger,
@@ -116,7 +121,9 @@ impl Networks {
             started: Mutex::default(),
             reports: NetworkReports::default(),
             held: watch::Sender::default(),
-            policy_file,
+            data,
+            tunnel_order,
+            tunnel_report: Mutex::default(),
             policy_changed: Notify::new(),
             check: watch::Sender::default(),
             check_result: Mutex::default(),
@@ -198,6 +205,7 @@ impl Networks {
     pub async fn run(self: Arc<Self>, stop: StopSignal) {
         tokio::spawn(self.clone().claim_public_addresses(stop.clone()));
         tokio::spawn(self.clone().follow_policy(stop.clone()));
+        tokio::spawn(self.clone().follow_tunnel_orders(stop.clone()));
         tokio::spawn(self.clone().follow_health(stop.clone()));
         tokio::spawn(self.clone().guard_host_rules(stop.clone()));
 

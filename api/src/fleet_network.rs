@@ -1,10 +1,12 @@
 //! The installation's network policy, and its effect on the hosts. For operators.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use crate::Timestamp;
 
 /// The path of [`FleetNetwork`].
 pub const PATH: &str = "/providers/rempart.cluster/v1/network";
@@ -34,11 +36,20 @@ pub struct NetworkPolicy {
     pub block_smtp: bool,
     /// The MTU of the network between the hosts. Guests get 50 bytes less, or 70 if the tunnels use IPv6.
     pub underlay_mtu: u32,
+    /// Whether guests' packets cross the network between the hosts in clear text.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unencrypted_tunnels: bool,
 }
 
 impl Default for NetworkPolicy {
     fn default() -> Self {
-        NetworkPolicy { host_uplink: false, close_servers: false, block_smtp: false, underlay_mtu: 1500 }
+        NetworkPolicy {
+            host_uplink: false,
+            close_servers: false,
+            block_smtp: false,
+            underlay_mtu: 1500,
+            unencrypted_tunnels: false,
+        }
     }
 }
 
@@ -62,6 +73,10 @@ pub struct NetworkPolicyChange {
     pub block_smtp: Option<bool>,
     /// The MTU of the network between the hosts, from 1350 to 9000.
     pub underlay_mtu: Option<u32>,
+    /// Ends the encryption of the tunnels, for a network that only the hosts can reach.
+    pub unencrypted_tunnels: Option<bool>,
+    /// Makes all hosts replace the keys of their tunnels now, instead of after 30 days.
+    pub replace_tunnel_keys: Option<bool>,
 }
 
 /// The network policy, and its effect.
@@ -78,6 +93,42 @@ pub struct FleetNetwork {
     pub smtp_tenants: Vec<String>,
     /// The hosts that carry networks.
     pub hosts: Vec<HostAccess>,
+    /// The encryption of the tunnels between those hosts.
+    #[serde(default)]
+    pub tunnels: TunnelStatus,
+}
+
+/// The encryption of the tunnels.
+#[serde_with::skip_serializing_none]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TunnelStatus {
+    /// Whether all hosts encrypt the packets that they send.
+    pub is_encrypted: bool,
+    /// The change that is in progress.
+    pub change: Option<TunnelChange>,
+    /// The start of the current step of that change, or else the end of the last change.
+    pub since: Option<Timestamp>,
+    /// The hosts that have not finished that step.
+    pub waits_for: Vec<String>,
+    /// The faults that hosts have found, by host.
+    pub failures: BTreeMap<String, Vec<CheckFailure>>,
+}
+
+/// A change of the tunnels' encryption.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum TunnelChange {
+    /// From clear text to the first keys.
+    Encrypting,
+    /// From one set of keys to the next.
+    ReplacingKeys,
+    /// To clear text.
+    EndingEncryption,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// The external access of one host's guests.

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::CommandFactory as _;
+use rempart_api::fleet_network::NetworkPolicy;
 use rempart_backup_repository::key;
 use rempart_controller::auth::TokenAudience;
 use rempart_controller::backup;
@@ -114,7 +115,10 @@ fn init(arguments: &InitArgs) -> anyhow::Result<()> {
         cluster_id: uuid::Uuid::now_v7(),
         region: arguments.region.clone(),
         zones: arguments.zones.clone(),
-        network_policy: Some(rempart_api::fleet_network::NetworkPolicy::initial(false)),
+        network_policy: Some(NetworkPolicy {
+            unencrypted_tunnels: arguments.unencrypted_tunnels,
+            ..NetworkPolicy::initial(false)
+        }),
     };
     ClusterDir::new(&arguments.dir).init(&cluster, arguments.replica_id, FIRST_CERTIFICATE_LIFETIME)?;
     print_line(&format!(

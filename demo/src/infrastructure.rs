@@ -111,6 +111,14 @@ where
     }
 }
 
+/// Returns whether the kernel and the tools have WireGuard. The device of the test disappears with its namespace.
+fn has_wireguard() -> bool {
+    let test = std::process::Command::new("unshare")
+        .args(["--net", "sh", "-c", "ip link add test type wireguard && wg show test"])
+        .output();
+    test.is_ok_and(|output| output.status.success())
+}
+
 /// Starts everything and waits until both hosts can run guests.
 ///
 /// # Errors
@@ -123,7 +131,12 @@ pub(crate) async fn bring_up(
 ) -> anyhow::Result<Infrastructure> {
     let layout = layout(dir, first_port)?;
     let ceph = (storage == Storage::Ceph).then(|| storage::start_ceph(dir)).transpose()?;
-    layout.init()?;
+    if has_wireguard() {
+        layout.init_with(&[])?;
+    } else {
+        screen.done("This server has no WireGuard, so the demo's tunnels are not encrypted.");
+        layout.init()?;
+    }
     internet::prepare(dir)?;
     // libvirt takes seconds to probe QEMU's capabilities, so start the hypervisors in parallel with the controllers.
     let hypervisors: Vec<_> = HOSTS

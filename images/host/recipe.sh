@@ -6,7 +6,7 @@
 . "$HERE/debian/recipe.sh"
 PACKAGES+=(
     apparmor libvirt-daemon-system libvirt-clients
-    qemu-system-x86 qemu-utils ovmf nftables haproxy swtpm swtpm-tools xorriso
+    qemu-system-x86 qemu-utils ovmf nftables haproxy swtpm swtpm-tools wireguard-tools xorriso
     postgresql-15
     # For a storage pool that the servers share.
     nfs-kernel-server

@@ -6,6 +6,7 @@
 mod bridged;
 pub(crate) mod check;
 mod connect;
+mod encryption;
 mod fronts;
 mod public_addresses;
 pub(crate) mod traffic;
@@ -24,10 +25,12 @@ use crate::balancing::health::HealthMonitor;
 use crate::balancing::in_service::MembersInService;
 use crate::connections::transfer;
 use crate::edge::Edge;
+use crate::encryption::{Encryption, overhead};
 use crate::error::{Error, ErrorContext as _};
 use crate::firewall;
 use crate::host::HostConfig;
 use crate::host::policy::{HostPolicy, SharedPolicy};
+use crate::host::tunnel_order::CLEAR_TEXT;
 use crate::kernel::connections::entries::TrackedConnection;
 use crate::kernel::links::{self, Link, LinkSettings, Tunnel, with_links};
 use crate::kernel::namespace::{Namespace, in_namespace, sysctl};
@@ -74,6 +77,7 @@ pub struct DataPlane {
     health: HealthMonitor,
     proxies: Proxies,
     tunnels: TunnelFilter,
+    encryption: Encryption,
     provider_links: ProviderLinks,
 }
 
@@ -89,6 +93,7 @@ impl DataPlane {
         DataPlane {
             health: HealthMonitor::new(host.rulesets_dir.clone()),
             proxies: Proxies::new(&host),
+            encryption: Encryption::new(host.clone(), notes.clone()),
             provider_links: ProviderLinks::new(host.clone()),
             host,
             rulesets: notes,
@@ -130,7 +135,7 @@ impl DataPlane {
     /// # Errors
     /// When the kernel rejects the rules.
     pub fn restore_host_rules(&self) -> Result<(), Error> {
-        self.tunnels.restore()
+        self.tunnels.restore().and(self.encryption.restore())
     }
 
     /// Subscribes to the changes of the rules in the host's own namespace. Must be called on a runtime.
@@ -165,6 +170,7 @@ impl DataPlane {
             SYSCTLS.iter().try_for_each(|(name, value)| sysctl(name, value))?;
             self.apply_rules(network, &health)
         })?;
+        self.policy.get().tunnels.iter().try_for_each(|order| self.encryption.guard(order))?;
         // Include this host, so that the filter exists as long as any tunnel does.
         self.tunnels.admit(network.vni, &network.hosts(self.host.tunnel_address))?;
         self.ensure_tunnel(network, &path)?;
@@ -216,7 +222,11 @@ impl DataPlane {
         self.health.save(network.uid, health)?;
         let rules = match &network.bridging {
             Some(bridging) => firewall::bridged::rules(network, bridging),
-            None => firewall::rules(network, health, self.host.tunnel_address, self.external_access().0),
+            None => {
+                let local = self.host.tunnel_address;
+                let overhead = if self.active_generation() == CLEAR_TEXT { 0 } else { overhead(local) };
+                firewall::rules(network, health, local, self.external_access().0, overhead)
+            }
         };
         self.rulesets.apply(&network.uid.to_string(), &rules, || {
             // A packet outside the TCP window would skip the translation of a balancer or a NAT gateway, and make the client reset its connection.
@@ -350,8 +360,19 @@ impl DataPlane {
 
     /// Creates the VXLAN device to other hosts, or recreates it if its parameters differ.
     fn ensure_tunnel(&self, network: &Network, path: &Path) -> Result<(), Error> {
-        let action = || format!("create the tunnel of network {}", network.uid);
-        let wanted = Tunnel { vni: network.vni, local: self.host.tunnel_address };
+        let wanted = Tunnel { vni: network.vni, local: self.host.tunnel_address, source_port: None };
+        // The gate's chain disappears with the old device.
+        self.ensure_vxlan(path, wanted, || self.rulesets.forget(&gate_note(network.uid)))
+    }
+
+    /// Gives the namespace at `path` this VXLAN device. Calls `before_creation` unless it has it already.
+    fn ensure_vxlan(
+        &self,
+        path: &Path,
+        wanted: Tunnel,
+        before_creation: impl FnOnce() -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let action = || format!("create the tunnel with VNI {}", wanted.vni);
         let exists = in_namespace(path, || {
             let right = |netlink: &mut Netlink, links: &BTreeMap<String, Link>| match links.get(TUNNEL) {
                 Some(link) if link.tunnel == Some(wanted) => Ok(true),
@@ -363,8 +384,7 @@ impl DataPlane {
         if exists {
             return Ok(());
         }
-        // The gate's chain has disappeared with the old device.
-        self.rulesets.forget(&gate_note(network.uid))?;
+        before_creation()?;
         let namespace = File::open(path).with_action(action)?;
         let add = || links::add_tunnel(&mut Netlink::default(), TUNNEL, wanted, &namespace);
         in_namespace(&self.host.namespace, || add().with_action(action))

@@ -51,8 +51,15 @@ const HOST: [&str; 6] = [
     "meta l4proto { icmp, ipv6-icmp } limit rate 50/second accept",
 ];
 
-/// Builds the ruleset of a network on this host, whose tunnel address is `host`.
-pub(crate) fn rules(network: &Network, health: &HealthResults, host: IpAddr, has_edge: bool) -> Ruleset {
+/// Builds the ruleset of a network on this host, whose tunnel address is `host`. The encryption adds `overhead` bytes to a
+/// tunnel packet.
+pub(crate) fn rules(
+    network: &Network,
+    health: &HealthResults,
+    host: IpAddr,
+    has_edge: bool,
+    overhead: u32,
+) -> Ruleset {
     let mut rules = Ruleset::default();
     let owned = |version| {
         let of_nic = move |nic: &LocalNic| {
@@ -100,13 +107,21 @@ pub(crate) fn rules(network: &Network, health: &HealthResults, host: IpAddr, has
     let names = RESOLVERS.map(|resolver| {
         format!("{} daddr {resolver} meta l4proto {{ tcp, udp }} th dport 53 accept", family(resolver))
     });
-    let mut from = strings(&[
+    let mut from = Vec::new();
+    if overhead > 0 {
+        // Larger segments would arrive too, but as two fragments each.
+        from.extend([("ipv4", 40), ("ipv6", 60)].map(|(version, headers)| {
+            let size = network.mtu - overhead - headers;
+            format!("tcp flags syn oifname \"vx\" meta nfproto {version} tcp option maxseg size set {size}")
+        }));
+    }
+    from.extend(strings(&[
         &format!("ct mark & {REVOKED_MARK} != 0 drop"),
         "tcp flags syn tcp option maxseg size set rt mtu",
         "ct state established,related accept",
         &names[0],
         &names[1],
-    ]);
+    ]));
     from.extend(fronts::forwarding(network));
     from.extend(balancers::forwarding(network));
     from.extend(strings(&[

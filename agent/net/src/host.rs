@@ -1,6 +1,7 @@
 //! The settings of a host, which apply to all its networks.
 
 pub(crate) mod policy;
+pub(crate) mod tunnel_order;
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -25,6 +26,16 @@ pub struct HostConfig {
     pub provider: Option<ProviderConfig>,
     /// The settings for guests that use the host's own uplink instead.
     pub uplink: UplinkConfig,
+}
+
+impl HostConfig {
+    /// Returns the name of the WireGuard device 0 or 1. It differs between hosts that share a server, because WireGuard in user
+    /// space names its control socket after the device.
+    pub fn wireguard_device(&self, slot: usize) -> String {
+        let own =
+            self.name.trim_start_matches("rempart").replace(|sign: char| !sign.is_ascii_alphanumeric(), "");
+        format!("rmp-wg{slot}{}", &own[own.len().saturating_sub(8)..])
+    }
 }
 
 /// This host's configuration for the external network.

@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// Network settings.
 #[derive(Debug, Clone, Args)]
 pub struct NetworkSettings {
-    /// Address of this host to which other hosts send tenant network traffic (VXLAN, UDP port 4789). Its interface needs the network
+    /// Address of this host to which other hosts send tenant network traffic (UDP ports 4789 to 4791). Its interface needs the network
     /// policy's MTU, 1500 by default. All hosts must use the same IP version. If unset, guests have no network.
     #[arg(long, env = "REMPART_AGENT_TUNNEL_ADDRESS")]
     pub tunnel_address: Option<IpAddr>,

@@ -57,18 +57,17 @@ impl Networks {
             message: format!("The agent {error}."),
         }));
         if !is_cancelled() {
-            let message = |CheckFailure { test, peers, message }| wire::CheckFailure {
-                test: test.to_owned(),
-                peers,
-                message,
-            };
             *self.check_result.lock() = Some(wire::CheckResult {
                 round: order.round,
-                failures: failures.into_iter().map(message).collect(),
+                failures: failures.into_iter().map(failure_message).collect(),
             });
             self.policy_changed.notify_one();
         }
     }
+}
+
+pub(super) fn failure_message(CheckFailure { test, peers, message }: CheckFailure) -> wire::CheckFailure {
+    wire::CheckFailure { test: test.to_owned(), peers, message }
 }
 
 fn peer(message: &wire::CheckPeer) -> Option<CheckPeer> {

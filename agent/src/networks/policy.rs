@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use rempart_mutual_tls::file::write_public;
-use rempart_net::{HostPolicy, HostSurvey, ProviderLinkSurvey, ProviderNetwork};
+use rempart_net::{CLEAR_TEXT, HostPolicy, HostSurvey, ProviderLinkSurvey, ProviderNetwork};
 use rempart_proto::agent::v1 as wire;
 
 use super::Networks;
@@ -24,7 +24,10 @@ pub(super) fn load(file: &Path) -> HostPolicy {
 impl Networks {
     /// Puts the controllers' policy in force, and stores it. Blocks.
     pub fn set_policy(&self, message: &wire::HostPolicy) -> io::Result<()> {
+        let last = self.tunnel_order.borrow().clone();
+        let order = message.tunnels.as_ref().map(super::encryption::order);
         let policy = HostPolicy {
+            tunnels: last.into_iter().chain(order).max_by_key(|order| order.step),
             host_uplink: message.host_uplink,
             servers: parsed(&message.servers).map_err(io::Error::other)?,
             api: parsed(&message.api).map_err(io::Error::other)?,
@@ -38,11 +41,13 @@ impl Networks {
         self.plane.set_policy(policy.clone());
         self.policy_changed.notify_one();
         self.check.send_if_modified(|known| std::mem::replace(known, message.check.clone()) != *known);
-        if policy == load(&self.policy_file) {
-            Ok(())
-        } else {
-            write_public(&self.policy_file, &serde_json::to_vec(&policy)?)
+        let file = self.data.network_policy_file();
+        if policy != load(&file) {
+            write_public(&file, &serde_json::to_vec(&policy)?)?;
         }
+        // A host confirms only a step that it would still know after a reboot.
+        self.tunnel_order.send_if_modified(|known| std::mem::replace(known, policy.tunnels) != *known);
+        Ok(())
     }
 
     /// Adapts the rules to the policy and to the host's configuration, until the agent stops.
@@ -52,7 +57,8 @@ impl Networks {
             let networks = self.clone();
             let survey = move || {
                 networks.take_survey();
-                let access = networks.plane.external_access();
+                let access =
+                    (networks.plane.external_access(), networks.plane.active_generation() == CLEAR_TEXT);
                 if applied != Some(access) {
                     networks.forget_applied();
                     networks.notify();
@@ -70,7 +76,9 @@ impl Networks {
 
     fn take_survey(&self) {
         let survey = match self.plane.survey() {
-            Ok(survey) => message(survey, self.check_result.lock().clone()),
+            Ok(survey) => {
+                message(survey, self.check_result.lock().clone(), self.tunnel_report.lock().clone())
+            }
             Err(error) => return tracing::warn!(%error, "failed to apply the network policy; retrying"),
         };
         if self.reports.survey.borrow().as_ref() != Some(&survey) {
@@ -106,13 +114,18 @@ fn link_message(survey: ProviderLinkSurvey) -> wire::ProviderLinkSurvey {
     }
 }
 
-fn message(survey: HostSurvey, check: Option<wire::CheckResult>) -> wire::HostSurvey {
+fn message(
+    survey: HostSurvey,
+    check: Option<wire::CheckResult>,
+    tunnels: Option<wire::TunnelReport>,
+) -> wire::HostSurvey {
     wire::HostSurvey {
         addresses: survey.addresses.iter().map(ToString::to_string).collect(),
         forwards_ipv4: survey.forwards_ipv4,
         forwards_ipv6: survey.forwards_ipv6,
         problems: survey.problems,
         check,
+        tunnels,
         provider_links: survey.provider_links.into_iter().map(link_message).collect(),
         routed_blocks: survey.routed_blocks.iter().map(ToString::to_string).collect(),
     }

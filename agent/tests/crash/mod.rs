@@ -765,7 +765,7 @@ fn an_agent() {
         },
         runtime.handle().clone(),
     );
-    let networks = Networks::new(plane, ledger.clone(), std::path::PathBuf::new());
+    let networks = Networks::new(plane, ledger.clone(), rempart_agent::layout::DataDir::new(""));
     let executor = Executor {
         host,
         hypervisor,

@@ -39,6 +39,9 @@ pub struct CephHealth {
     /// Codes of the failing health checks, such as `OSD_DOWN`.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub checks: Vec<String>,
+    /// Whether the cluster is known to encrypt all traffic of its OSDs.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub is_encrypted: bool,
 }
 
 /// The overall state of a Ceph cluster.

@@ -4,6 +4,7 @@
 //! There is no score.
 
 mod answers;
+mod clear_text;
 mod components;
 mod evidence;
 mod objectives;

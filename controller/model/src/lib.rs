@@ -50,6 +50,7 @@ pub use self::core::command::network::{
     NetworkCommand, ProviderLink, ProviderLinkReport, ServerAddresses,
 };
 pub use self::core::command::sessions::{NewSession, SessionCommand};
+pub use self::core::command::tunnels::{TunnelReport, TunnelStage};
 pub use self::core::command::users::{UserCommand, UserEvent};
 pub use self::core::command::{
     AdoptCommand, AgreedDigest, AuditCommand, AuditState, BackupAttempt, BackupCommand, BackupEvent,
@@ -142,7 +143,7 @@ pub use network::desired::{
     DesiredGroup, DesiredNat, DesiredNetwork, DesiredRouter, DesiredRule, DesiredSubnet, LocalNic, Peers,
     RemoteNic,
 };
-pub use network::policy::{CheckPeer, is_public};
+pub use network::policy::{CheckPeer, TunnelOrder, TunnelPeer, is_public};
 pub use network::provider_networks::desired::{DesiredBridging, Servers, StaticAddresses};
 pub use network::trace::{trace, trace_to_balancer, trace_to_public_address};
 pub use preview::{preview_drain, preview_migration};

@@ -23,6 +23,9 @@ pub struct InitArgs {
     /// Zones of the region.
     #[arg(long, value_delimiter = ',', default_value = "a")]
     pub zones: Vec<String>,
+    /// Do not encrypt guests' packets between hosts. `rempart net policy` changes this later.
+    #[arg(long)]
+    pub unencrypted_tunnels: bool,
 }
 
 /// See [`Command::SetupArgs`](super::Command::Setup).

@@ -6,8 +6,8 @@ use std::net::{IpAddr, SocketAddr};
 use rempart_api::fleet_network::CheckFailure;
 use rempart_api::{Kind, Timestamp, Urn};
 use rempart_model::{
-    CheckResult, Command, HostAddressesCommand, HostUplink, NetworkCommand, ProviderLink, ProviderLinkReport,
-    is_public,
+    CheckResult, ClusterVersion, Command, HostAddressesCommand, HostUplink, NetworkCommand, ProviderLink,
+    ProviderLinkReport, TunnelReport, TunnelStage, is_public,
 };
 use rempart_proto::agent::v1::{self as proto, Hello, HostSurvey, PublicAddresses};
 use tonic::Status;
@@ -46,9 +46,15 @@ impl ReportedAddresses {
         })
     }
 
-    /// Refuses a new host whose own address is allocated to a tenant.
-    pub(super) fn check(&self, fleet: &Fleet) -> Result<(), Status> {
-        fleet.inner.replica.state().check_own_addresses(&self.provider).map_err(Status::failed_precondition)
+    /// Refuses a new host whose own address is allocated to a tenant, and an agent that cannot encrypt its tunnels.
+    pub(super) fn check(&self, fleet: &Fleet, hello: &Hello) -> Result<(), Status> {
+        let state = fleet.inner.replica.state();
+        if hello.underlay.is_some() && state.is_too_old_for_tunnels(&hello.agent_version) {
+            return Err(Status::failed_precondition(
+                "the tunnels of this cluster are encrypted, which needs rempart-agent 0.6 or later; upgrade this host",
+            ));
+        }
+        state.check_own_addresses(&self.provider).map_err(Status::failed_precondition)
     }
 
     pub(super) fn set_public(&mut self, public: &PublicAddresses) -> Result<(), Status> {
@@ -66,6 +72,7 @@ impl ReportedAddresses {
             routed_blocks: survey.routed_blocks.iter().take(MAX_ADDRESSES).cloned().collect(),
             problems: survey.problems.iter().take(MAX_PROBLEMS).map(|problem| shortened(problem)).collect(),
             provider_links: survey.provider_links.iter().map(link_report).collect(),
+            tunnels: survey.tunnels.as_ref().map(tunnel_report).map(Box::new),
         });
         Ok(())
     }
@@ -78,6 +85,10 @@ impl ReportedAddresses {
             uplink
                 .provider_links
                 .retain(|name, _| state.get(&Urn::global(Kind::ProviderNetwork, name)).is_some());
+            // An agent that has just started has no report yet, and its peers must keep its keys.
+            let last = || state.uplink_of(&session.host)?.tunnels.clone();
+            let is_stored = state.core().version >= ClusterVersion::WITH_ENCRYPTED_TUNNELS;
+            uplink.tunnels = if is_stored { uplink.tunnels.or_else(last) } else { None };
             uplink
         };
         if let Some(uplink) = self.uplink.clone().map(known)
@@ -120,13 +131,27 @@ fn link_report(survey: &proto::ProviderLinkSurvey) -> (String, ProviderLinkRepor
     (survey.name.clone(), report)
 }
 
-fn check_result(result: &proto::CheckResult) -> CheckResult {
-    let failures = result.failures.iter().take(MAX_PROBLEMS).map(|reported| CheckFailure {
+fn failures(reported: &[proto::CheckFailure]) -> Vec<CheckFailure> {
+    let failure = |reported: &proto::CheckFailure| CheckFailure {
         test: shortened(&reported.test),
         message: shortened(&reported.message),
         peers: reported.peers.iter().take(MAX_PROBLEMS).map(|peer| shortened(peer)).collect(),
-    });
-    CheckResult { round: Timestamp::from_unix_ms(result.round), failures: failures.collect() }
+    };
+    reported.iter().take(MAX_PROBLEMS).map(failure).collect()
+}
+
+fn check_result(result: &proto::CheckResult) -> CheckResult {
+    CheckResult { round: Timestamp::from_unix_ms(result.round), failures: failures(&result.failures) }
+}
+
+fn tunnel_report(report: &proto::TunnelReport) -> TunnelReport {
+    let proto::TunnelStage { step, active, next, previous } = report.stage.unwrap_or_default();
+    TunnelReport {
+        stage: TunnelStage { step, active, next, previous },
+        keys: report.keys.iter().take(2).map(|key| (key.generation, shortened(&key.key))).collect(),
+        passed_probe: report.passed_probe,
+        failures: failures(&report.failures),
+    }
 }
 
 fn shortened(message: &str) -> String {

@@ -10,7 +10,8 @@ use rempart_api::provider_network::{DEFAULT_MTU, ProviderNetworkSpec};
 use rempart_api::{Kind, Urn};
 use rempart_model::{
     DesiredBridging, DesiredGroup, DesiredNetwork, DesiredRouter, DesiredRule, DesiredSubnet,
-    FleetNetworkState, LocalNic, Peers, ProviderLink, RemoteNic, ServerAddresses, State,
+    FleetNetworkState, LocalNic, Peers, ProviderLink, RemoteNic, ServerAddresses, State, TunnelOrder,
+    TunnelPeer, TunnelStage,
 };
 use rempart_proto::agent::v1 as proto;
 use uuid::Uuid;
@@ -75,6 +76,7 @@ impl CarriedNetworks {
             servers: to_strings(servers.public),
             api: to_strings(servers.api),
             check: check_order(state, host),
+            tunnels: tunnel_order(state),
             provider_networks: state
                 .provider_networks()
                 .filter_map(|(name, spec)| {
@@ -295,6 +297,22 @@ fn check_order(state: &State, host: &str) -> Option<proto::NetworkCheck> {
         round: round.unix_ms(),
         underlay_mtu: state.network_policy().underlay_mtu,
         peers: peers.collect(),
+    })
+}
+
+fn tunnel_order(state: &State) -> Option<proto::TunnelOrder> {
+    let TunnelOrder { stage: TunnelStage { step, active, next, previous }, peers, probe } =
+        state.tunnel_order()?;
+    let peers = peers.into_iter().map(|TunnelPeer { name, address, keys }| {
+        let keys =
+            keys.into_iter().map(|(generation, key)| proto::TunnelKey { generation, key: key.to_owned() });
+        proto::TunnelPeer { name: name.to_owned(), address: address.to_string(), keys: keys.collect() }
+    });
+    Some(proto::TunnelOrder {
+        stage: Some(proto::TunnelStage { step, active, next, previous }),
+        peers: peers.collect(),
+        probe,
+        underlay_mtu: state.network_policy().underlay_mtu,
     })
 }
 

@@ -133,7 +133,7 @@ async fn serve(
     // Keep the known orphans until the host reports otherwise, so that orders about them remain.
     let mut known = HostReport { leftovers, leftover_hardware, pools, ..wire::host_report(&hello, &before)? };
     let mut addresses = ReportedAddresses::from_hello(&hello)?;
-    let result = match addresses.check(fleet) {
+    let result = match addresses.check(fleet, &hello) {
         // Ordered after any proposals of the replaced session.
         Ok(()) => record_host(open, &hello, certificate, known.clone(), open.takes_over).await,
         refused => refused,
@@ -342,6 +342,9 @@ async fn record_host(
 ) -> Result<(), Status> {
     let state = open.fleet.inner.replica.state();
     report.supports_grpc &= state.core().version >= ClusterVersion::WITH_SAFE_GRPC;
+    for ceph in report.pools.iter_mut().flat_map(|pool| &mut pool.ceph) {
+        ceph.is_encrypted &= state.core().version >= ClusterVersion::WITH_ENCRYPTED_TUNNELS;
+    }
     let host_seen = HostSeen {
         host: hello.host.clone(),
         uid: Uuid::now_v7(),

@@ -84,17 +84,27 @@ impl Layout {
         addresses.join(",")
     }
 
-    /// Creates the cluster's identity unless it exists.
+    /// Creates the cluster's identity unless it exists. Its tunnels are not encrypted, because not every kernel has WireGuard.
     ///
     /// # Errors
     /// If `init` fails.
     pub fn init(&self) -> anyhow::Result<()> {
+        // An earlier release knows no encryption.
+        self.init_with(if self.program.is_none() { &["--unencrypted-tunnels"] } else { &[] })
+    }
+
+    /// Like [`Layout::init`], with only these further options.
+    ///
+    /// # Errors
+    /// If `init` fails.
+    pub fn init_with(&self, options: &[&str]) -> anyhow::Result<()> {
         if self.cluster_dir().join("cluster.json").exists() {
             return Ok(());
         }
         let output = Command::new(self.controller_program()?)
             .args(["init", "--region", "local", "--zones", "a,b", "--dir"])
             .arg(self.cluster_dir())
+            .args(options)
             .output()?;
         if !output.status.success() {
             bail!("rempart-controller init failed: {}", String::from_utf8_lossy(&output.stderr));

@@ -91,6 +91,20 @@ async fn install_guide_works_on_three_fresh_servers() {
     let again = first.run("rempart-controller setup", "");
     assert!(again.contains("rempart-join-1.") && !again.contains(&token), "{again}");
 
+    // The containers share a kernel that may lack WireGuard. The hosts must then say so, and be able to opt out.
+    let wait = |condition: &str| {
+        first.run(
+            &format!(
+                "timeout 120 sh -c 'until rempart net policy | grep -Eq \"{condition}\"; do sleep 1; done'"
+            ),
+            "",
+        );
+    };
+    if first.run("unshare --net ip link add test type wireguard || echo missing", "").contains("missing") {
+        wait("server-3: The host cannot encrypt");
+        first.run("rempart net policy --unencrypted-tunnels on", "");
+        wait("not encrypted.$");
+    }
     first.run("rempart host check", "");
     let policy = first.run("rempart net policy -o json", "");
     assert_eq!(policy.matches("\"host-uplink\"").count(), 3, "{policy}");

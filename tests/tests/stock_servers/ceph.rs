@@ -1,8 +1,9 @@
 //! Moves a guest whose volumes are in Ceph, resets its server, and checks the failover, a restore in place and the server's
-//! return. Ceph runs natively.
+//! return. All of it must be encrypted on the wire. Ceph runs natively.
 
 use rempart_tests::Ceph;
 
+use super::encryption;
 use super::guest::{Guest, MIGRATE};
 use super::servers::{NETWORK, SERVERS, StockServers};
 
@@ -46,9 +47,15 @@ pub(super) async fn check(servers: &StockServers) {
     }
     servers.log_progress("both servers are connected to Ceph");
     let guest = Guest::start(servers, "--volume-sku rbd", "secret-rbd").await;
+    encryption::connect_peer(servers).await;
+    let capture = servers.capture();
     servers.run(MIGRATE);
-    let records = guest.assert_only_on(2).await;
     servers.log_progress("the guest has moved");
+    encryption::replace_keys(servers).await;
+    encryption::assert_encrypted(capture);
+    encryption::switch_over(servers).await;
+    let capture = servers.capture();
+    let records = guest.assert_only_on(2).await;
 
     // The server resets itself without a shutdown once its cable is pulled.
     let reset = format!(
@@ -61,6 +68,8 @@ pub(super) async fn check(servers: &StockServers) {
     servers.run(&is_blocklisted);
     guest.assert_records(records).await;
     servers.log_progress("the guest has restarted on the other server");
+    encryption::use_secret(servers).await;
+    servers.run("rempart stop peer --timeout 900");
     guest.restore_in_place(records).await;
 
     servers.run("ip link set server-2 master servers");
@@ -68,6 +77,8 @@ pub(super) async fn check(servers: &StockServers) {
     servers.run(&format!("! {is_blocklisted}"));
     servers.on(2, "! pgrep qemu-system");
     servers.log_progress("the failed server has lifted its fence");
+    encryption::check_after_reboot(servers).await;
+    encryption::assert_encrypted(capture);
 }
 
 /// Returns a script that tests the status of a host with a `jq` expression.

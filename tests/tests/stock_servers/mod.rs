@@ -6,9 +6,11 @@
 mod backups;
 mod balancer;
 mod booted;
+mod capture;
 mod cd;
 mod ceph;
 pub(crate) mod emulator;
+mod encryption;
 mod endpoint;
 mod foreign;
 mod gpus;
@@ -53,7 +55,7 @@ async fn guest_moves_on_nfs_with_root_squash() {
 }
 
 #[tokio::test]
-#[ignore = "two emulated servers with a guest, for 30 minutes: make soak PART=stock-ceph"]
+#[ignore = "two emulated servers with two guests, for 30 minutes: make soak PART=stock-ceph"]
 async fn guest_fails_over_on_ceph() {
     let Some(mut servers) = StockServers::start(["host-ceph", "host-ceph"]).await else { return };
     ceph::connect(&mut servers);

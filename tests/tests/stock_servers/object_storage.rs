@@ -65,7 +65,7 @@ pub(super) async fn check(servers: &StockServers) {
     // That key was useless without the TPM, even with the system disk.
     let unseal = "systemd-creds decrypt --name=ceph-osd sealed -";
     assert_eq!(servers.on(2, unseal).len(), 64);
-    servers.on(2, &format!("tpm2_clear -c platform || tpm2_clear; ! {unseal}"));
+    servers.on(2, &format!("tpm2_clear; ! {unseal}"));
     servers.on(2, "! cryptsetup open --test-passphrase --key-file sealed /dev/vdc");
 
     // The commands of the manual open the disk without any of them.
@@ -79,8 +79,9 @@ pub(super) async fn check(servers: &StockServers) {
 
 /// Stores the object, and returns whether its name or content has crossed the servers' network in clear text.
 fn is_stored_in_clear_text(servers: &StockServers) -> bool {
-    let put = curl(&format!("-X PUT -H content-type:text/plain -d {CANARY}"));
-    servers.capture(&put).windows(CANARY.len()).any(|bytes| bytes == CANARY.as_bytes())
+    let capture = servers.capture();
+    servers.run(&curl(&format!("-X PUT -H content-type:text/plain -d {CANARY}")));
+    capture.end().contains(CANARY)
 }
 
 async fn earlier_cluster_switches_to_secure_mode(servers: &StockServers) {
@@ -90,8 +91,13 @@ async fn earlier_cluster_switches_to_secure_mode(servers: &StockServers) {
         1,
         "systemctl stop rempart-agent
          { for mode in cluster service client; do echo config rm global ms_${mode}_mode; done
-           echo config-key rm rempart/secure-since; echo osd down 0 1; } | ceph",
+           echo config-key rm rempart/secure-since; } | ceph",
     );
+    // An OSD learns from its peer that it is marked down, so they must take turns.
+    for osd in 0..2 {
+        servers.on(1, &format!("ceph osd down {osd}"));
+        servers.wait_on(1, "ceph osd stat | grep '2 up'").await;
+    }
     let put = curl(&format!("-X PUT -H content-type:text/plain -d {CANARY}"));
     servers.wait_for(&put).await;
     assert!(is_stored_in_clear_text(servers));
@@ -110,9 +116,9 @@ fn set_up(servers: &StockServers) {
     servers.on(1, "rm /dev/tpmrm0");
     // The first attempt fails when its disk is already encrypted and formatted.
     let first = format!("{SETUP} --address {NETWORK}.1");
-    let failure =
-        servers.on(1, &format!(": >/var/lib/ceph/osd/ceph-0; ! {first} 2>&1; rm /var/lib/ceph/osd/ceph-0"));
-    assert!(failure.contains("/var/lib/ceph/osd/ceph-0"), "{failure}");
+    let failing = r#"mkdir bin; printf '#!/bin/sh\n/usr/bin/ceph-osd "$@" && echo interrupted >&2; exit 1' >bin/ceph-osd; chmod +x bin/*"#;
+    let failure = servers.on(1, &format!("{failing}; ! PATH=$PWD/bin:$PATH {first} 2>&1"));
+    assert!(failure.contains("interrupted"), "{failure}");
     let output = servers.on(1, &format!("{first} 2>&1"));
     assert!(output.contains("has no TPM") && !output.contains("clear text"), "{output}");
     servers.log_progress("the first server has an encrypted disk");

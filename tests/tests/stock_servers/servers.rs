@@ -216,7 +216,7 @@ impl StockServers {
     }
 
     /// Returns a shell beside the controller, in which `rempart` acts as the operator and as the owner of the tenant.
-    fn shell(&self, script: &str) -> Command {
+    pub(super) fn shell(&self, script: &str) -> Command {
         let programs = binary("rempart").expect("it is built").with_file_name("");
         let mut command = Command::new("sh");
         command.args(["-ec", script]).current_dir(self.dir.path()).env_clear().env("HOME", self.dir.path());
@@ -233,17 +233,6 @@ impl StockServers {
     #[track_caller]
     pub(super) fn run(&self, script: &str) -> String {
         stdout_of(&mut self.shell(script)).trim().to_owned()
-    }
-
-    /// Runs a script in [`StockServers::shell`], and returns the frames that the first server has sent and received meanwhile.
-    pub(super) fn capture(&self, script: &str) -> Vec<u8> {
-        self.run(&format!(
-            "rm -f capture.log; tcpdump -i server-1 -Z root -B 65536 --immediate-mode -w capture 2>capture.log &
-             trap 'kill $!; wait' EXIT
-             until grep -qs listening capture.log; do kill -0 $!; sleep 0.1; done
-             {script}"
-        ));
-        fs::read(self.path("capture")).expect("a capture")
     }
 
     /// Repeats a script until it succeeds.

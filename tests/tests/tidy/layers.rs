@@ -57,6 +57,7 @@ pub(crate) const NET: LayeredFolder = LayeredFolder {
         "proxy",
         "addressing",
         "tunnels",
+        "encryption",
         "edge",
         "provider_links",
         "uplink",

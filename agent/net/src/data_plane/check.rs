@@ -4,7 +4,7 @@
 
 mod external;
 mod provider_networks;
-mod tunnel;
+pub(super) mod tunnel;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -20,7 +20,7 @@ use crate::kernel::namespace::in_namespace;
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns whether a check's time is up.
-type IsOver<'a> = &'a (dyn Fn() -> bool + Sync);
+pub(super) type IsOver<'a> = &'a (dyn Fn() -> bool + Sync);
 
 /// Another host that takes part in a check.
 #[derive(Debug, Clone)]

@@ -8,6 +8,7 @@ use ipnet::IpNet;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use super::tunnel_order::TunnelOrder;
 use crate::network::{ProviderLink, text};
 
 /// The controllers' instructions for the external traffic of all guests.
@@ -22,6 +23,9 @@ pub struct HostPolicy {
     /// The provider networks that this host should have, whether or not it has guests in them.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub provider_networks: Vec<ProviderNetwork>,
+    /// The encryption of the tunnels; `None` if they have always been in clear text.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub tunnels: Option<TunnelOrder>,
 }
 
 /// A network of the operator's site, as far as this host examines and tests its link to it.

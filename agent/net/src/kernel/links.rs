@@ -34,14 +34,15 @@ pub(crate) const VXLAN_PORT: u16 = 4789;
 
 const UP: u32 = IfinfoFlags::Up as u32;
 
-/// Attributes that the library does not name: `IFLA_INFO_DATA`, and VXLAN's VNI, local address (one per IP version), learning flag
-/// and port.
+/// Attributes that the library does not name: `IFLA_INFO_DATA`, and VXLAN's VNI, local address (one per IP version), learning flag,
+/// port and range of source ports.
 const DATA: u16 = 2;
 const VNI: u16 = 1;
 const LOCAL: u16 = 4;
 const LOCAL_V6: u16 = 17;
 const LEARNING: u16 = 7;
 const PORT: u16 = 15;
+const SOURCE_PORTS: u16 = 10;
 
 /// The attribute that describes the peer of a veth device.
 const PEER: u16 = 1;
@@ -72,6 +73,8 @@ pub(crate) struct LinkSettings {
 pub(crate) struct Tunnel {
     pub(crate) vni: u32,
     pub(crate) local: IpAddr,
+    /// Limits the source ports of its packets to this one and the next. By default, they are all ephemeral ports.
+    pub(crate) source_port: Option<u16>,
 }
 
 /// Calls `work` with the devices of the calling thread's namespace.
@@ -94,7 +97,10 @@ fn link(header: &Ifinfomsg, attributes: &IterableLinkAttrs<'_>) -> Option<(Strin
         let vni = u32::from_ne_bytes(find_attr(data, VNI)?.try_into().ok()?);
         let v4 = find_attr(data, LOCAL).and_then(|bytes| <[u8; 4]>::try_from(bytes).ok());
         let v6 = || <[u8; 16]>::try_from(find_attr(data, LOCAL_V6)?).ok();
-        Some(Tunnel { vni, local: v4.map(IpAddr::from).or_else(|| v6().map(IpAddr::from))? })
+        let first_port =
+            find_attr(data, SOURCE_PORTS).and_then(<[u8]>::first_chunk).copied().map(u16::from_be_bytes);
+        let source_port = first_port.filter(|port| *port != 0);
+        Some(Tunnel { vni, local: v4.map(IpAddr::from).or_else(|| v6().map(IpAddr::from))?, source_port })
     });
     let name = attributes.get_ifname().ok()?.to_str().ok()?.to_owned();
     let alias = attributes.get_ifalias().unwrap_or_default().to_string_lossy().into_owned();
@@ -130,10 +136,13 @@ pub(crate) fn add_tunnel(
         IpAddr::V4(local) => (LOCAL, local.octets().to_vec()),
         IpAddr::V6(local) => (LOCAL_V6, local.octets().to_vec()),
     };
-    let settings: [(u16, &[u8]); 4] = [
+    // An empty range stands for the default. Kernels differ in whether a range includes its end.
+    let source_ports = tunnel.source_port.map_or([0, 0], |port| [port, port + 1]).map(u16::to_be_bytes);
+    let settings: [(u16, &[u8]); 5] = [
         (VNI, &tunnel.vni.to_ne_bytes()),
         (local.0, &local.1),
         (LEARNING, &[0]),
+        (SOURCE_PORTS, source_ports.as_flattened()),
         (PORT, &VXLAN_PORT.to_be_bytes()),
     ];
     for (kind, value) in settings {

@@ -111,9 +111,8 @@ impl Lab {
         format!("{}h{host}", self.name)
     }
 
-    /// Returns a host's data plane. Each call simulates a newly started agent.
-    pub fn data_plane(&self, host: u8) -> DataPlane {
-        let host = HostConfig {
+    pub fn config(&self, host: u8) -> HostConfig {
+        HostConfig {
             name: self.host(host),
             namespace: format!("/run/netns/{}", self.host(host)).into(),
             mounts_of: std::process::id(),
@@ -121,8 +120,12 @@ impl Lab {
             rulesets_dir: self.rulesets_dir.path().join(host.to_string()),
             provider: self.provider.clone().filter(|_| host == 1),
             uplink: self.uplink.clone(),
-        };
-        DataPlane::new(host, runtime().clone())
+        }
+    }
+
+    /// Returns a host's data plane. Each call simulates a newly started agent.
+    pub fn data_plane(&self, host: u8) -> DataPlane {
+        DataPlane::new(self.config(host), runtime().clone())
     }
 
     /// Removes a host's note of rules, as an agent does before it changes them.

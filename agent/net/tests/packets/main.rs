@@ -9,6 +9,7 @@ mod balancers;
 mod check;
 mod connection_limits;
 mod dns;
+mod encryption;
 mod external;
 mod figures;
 mod groups;

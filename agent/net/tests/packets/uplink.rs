@@ -78,6 +78,7 @@ fn a_server_that_joins_is_closed_except_for_the_api() {
         }
         let api = servers.map(|server| SocketAddr::new(address(server), 8443));
         hosts[0].set_policy(HostPolicy {
+            tunnels: None,
             provider_networks: Vec::new(),
             host_uplink: true,
             servers: servers.map(address).into(),
@@ -293,6 +294,7 @@ fn a_changed_filter_is_repaired_and_an_intact_one_is_left_alone() {
     let (hosts, nft) =
         (hosts(&lab), |command: &str| ip(&format!("netns exec {} nft {command}", lab.host(1))));
     hosts[0].set_policy(HostPolicy {
+        tunnels: None,
         host_uplink: true,
         servers: [address("192.0.2.1")].into(),
         ..HostPolicy::default()

@@ -2,13 +2,16 @@
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use rempart_api::Kind;
-use rempart_api::fleet_network::{FleetNetwork, NetworkPolicyChange, SMTP, SMTP_ALLOWED};
+use rempart_api::fleet_network::{
+    FleetNetwork, NetworkPolicyChange, SMTP, SMTP_ALLOWED, TunnelChange, TunnelStatus,
+};
 use serde_json::{Value, json};
 
 use crate::commands::change::modify_if_different;
 use crate::plumbing::failure::Result;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{self, Cell};
+use crate::plumbing::untrusted::sanitise;
 use crate::plumbing::{argument, output};
 
 /// Arguments of `net policy`.
@@ -31,6 +34,12 @@ pub(crate) struct Policy {
     /// MTU of the network between the hosts; running guests adopt it when they restart
     #[arg(long, value_name = "BYTES")]
     underlay_mtu: Option<u32>,
+    /// Send guests' packets between hosts in clear text; only for a network that nobody else can reach
+    #[arg(long, value_name = "STATE", value_parser = switch())]
+    unencrypted_tunnels: Option<bool>,
+    /// Make all hosts replace the keys of their tunnels now, instead of after 30 days
+    #[arg(long)]
+    replace_tunnel_keys: bool,
 }
 
 /// Arguments of `net allow-smtp`.
@@ -55,6 +64,8 @@ pub(super) async fn run(session: &Session<'_>, args: &Policy) -> Result<()> {
         close_servers: args.close_servers,
         block_smtp: args.block_smtp,
         underlay_mtu: args.underlay_mtu,
+        unencrypted_tunnels: args.unencrypted_tunnels,
+        replace_tunnel_keys: args.replace_tunnel_keys.then_some(true),
     };
     let is_change = change != NetworkPolicyChange::default();
     if is_change {
@@ -84,7 +95,31 @@ pub(super) async fn run(session: &Session<'_>, args: &Policy) -> Result<()> {
         &["HOST", "ACCESS", "ROUTED BLOCKS", "PROBLEMS"],
         &hosts.collect::<Vec<_>>(),
     );
-    session.screen.print(&format!("\n{hosts}"))
+    let tunnels = Vec::from_iter(tunnels(&network.tunnels).iter().map(|line| sanitise(line)));
+    session.screen.print(&format!("\n{hosts}\n{}\n", tunnels.join("\n")))
+}
+
+/// Describes the encryption of the tunnels, in one line for its state and one for each fault.
+fn tunnels(status: &TunnelStatus) -> Vec<String> {
+    let state =
+        if status.is_encrypted { "The tunnels are encrypted." } else { "The tunnels are not encrypted." };
+    let change = status.change.map(|change| match change {
+        TunnelChange::Encrypting => "The switch to encryption",
+        TunnelChange::ReplacingKeys => "The replacement of their keys",
+        TunnelChange::EndingEncryption | TunnelChange::Unknown => "The change",
+    });
+    let mut lines = vec![match (change, status.waits_for.join(", ")) {
+        (None, _) => state.to_owned(),
+        (Some(change), hosts) if hosts.is_empty() => format!("{state} {change} is in progress."),
+        (Some(change), hosts) => format!("{state} {change} waits for {hosts}."),
+    }];
+    for (host, failures) in &status.failures {
+        lines.extend(failures.iter().map(|failure| match failure.peers.join(", ") {
+            peers if peers.is_empty() => format!("{host}: {}", failure.message),
+            peers => format!("{host} to {peers}: {}", failure.message),
+        }));
+    }
+    lines
 }
 
 fn settings(network: &FleetNetwork) -> Vec<Vec<Cell>> {
@@ -98,6 +133,7 @@ fn settings(network: &FleetNetwork) -> Vec<Vec<Cell>> {
         ("close-servers", state(policy.close_servers)),
         ("block-smtp", state(policy.block_smtp) + &exceptions),
         ("underlay-mtu", policy.underlay_mtu.to_string()),
+        ("unencrypted-tunnels", state(policy.unencrypted_tunnels)),
     ];
     settings.map(|(name, value)| vec![name.into(), value.into()]).into()
 }

@@ -25,6 +25,7 @@ pub(super) enum InstallationQuery {
     BackupTargets,
     Encryption,
     Keys,
+    ClearText,
     Origins,
     Licences,
     AuditTrail,
@@ -65,6 +66,9 @@ pub(super) fn answer(evidence: &Evidence, query: InstallationQuery) -> Result<Te
         InstallationQuery::BackupTargets => backup_targets(evidence),
         InstallationQuery::Encryption => encryption(evidence),
         InstallationQuery::Keys => keys(evidence),
+        InstallationQuery::ClearText => {
+            both(|language| super::clear_text::paths(&evidence.status, &evidence.network.tunnels, language))
+        }
         InstallationQuery::Origins => {
             let total = parts(evidence)?.len();
             both(|language| {

@@ -3,6 +3,7 @@
 use rempart_api::audit::tree::TreeStatus;
 use rempart_api::backup::BackupTargetSpec;
 use rempart_api::cluster::ReplicaReport;
+use rempart_api::fleet_network::FleetNetwork;
 use rempart_api::installation::Installation;
 use rempart_api::storage::ENCRYPTION;
 use rempart_api::{Kind, Urn};
@@ -21,6 +22,7 @@ pub(super) struct Evidence {
     pub(super) components: Vec<SoftwareComponent>,
     /// The checkpoint and the stream of the audit trail; `None` if they cannot be read.
     pub(super) audit: Option<TreeStatus>,
+    pub(super) network: FleetNetwork,
 }
 
 impl Evidence {
@@ -38,7 +40,9 @@ impl Evidence {
             (view.metadata.name, mode.map_or("none", String::as_str).to_owned())
         });
         let audit = session.client.audit_tree(None, 0).await.ok();
+        let network = session.client.fleet_network().await;
         Ok(Evidence {
+            network: network.map_err(|error| session.failed("read the network policy", &error))?,
             status,
             targets: targets.collect(),
             storage: storage.collect(),

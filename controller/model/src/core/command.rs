@@ -19,6 +19,7 @@ mod replicas;
 mod reports;
 pub(crate) mod sessions;
 mod tokens;
+pub(crate) mod tunnels;
 pub(crate) mod users;
 
 use rempart_api::action::InstanceAction;

@@ -273,6 +273,8 @@ impl ClusterVersion {
     pub(crate) const WITH_QUOTA_WARNINGS: ClusterVersion = ClusterVersion(7);
     /// The first version in which S3 accounts can have limited keys, and the audit trail names their keys.
     pub const WITH_LIMITED_KEYS: ClusterVersion = ClusterVersion(7);
+    /// The first version that encrypts the tunnels between hosts, and records whether Ceph encrypts its traffic.
+    pub const WITH_ENCRYPTED_TUNNELS: ClusterVersion = ClusterVersion(7);
 
     /// Returns the next version.
     #[must_use]

@@ -7,6 +7,7 @@ mod apply;
 mod check;
 mod routed;
 mod routed_addresses;
+mod tunnels;
 
 use std::net::IpAddr;
 
@@ -18,6 +19,7 @@ use crate::core::command::network::{HostUplink, ServerAddresses};
 use crate::core::object::Object;
 use crate::core::state::State;
 pub use check::CheckPeer;
+pub use tunnels::{TunnelOrder, TunnelPeer};
 
 /// Returns whether an address is outside the ranges that are always closed to guests.
 pub fn is_public(address: IpAddr) -> bool {
@@ -63,6 +65,11 @@ impl State {
                 .extend(host.uplink.addresses.iter().copied().chain(tunnel.filter(|own| is_public(*own))));
         }
         all
+    }
+
+    /// Returns a host's last report on its own network.
+    pub fn uplink_of(&self, host: &str) -> Option<&HostUplink> {
+        self.host_detail(host).map(|host| &host.uplink)
     }
 
     /// Returns whether a host's report would change nothing. Reports of revoked and removed hosts are ignored.

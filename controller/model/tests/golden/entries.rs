@@ -419,6 +419,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::inference::commands())
         .chain([crate::inference::report()])
         .chain(crate::fleet_network::commands())
+        .chain(crate::fleet_network::tunnel_commands())
         .chain(crate::gpus::commands())
         .chain(crate::images::commands())
         .chain(crate::users::commands())

@@ -15,6 +15,17 @@ pub(crate) fn commands() -> impl Iterator<Item = Command> {
     samples.into_iter().map(|sample| Command::Network(serde_json::from_value(sample).unwrap()))
 }
 
+pub(crate) fn tunnel_commands() -> impl Iterator<Item = Command> {
+    let stage = json!({"step": 4, "active": 1, "next": 2});
+    let samples = [
+        json!({"initialise": {"unencryptedTunnels": true}}),
+        json!({"change": {"unencryptedTunnels": false, "replaceTunnelKeys": true}}),
+        json!({"tunnels": stage}),
+        json!({"host": ["h1", {"tunnels": {"stage": stage, "keys": {"1": "a2V5"}, "passedProbe": 7, "failures": []}}]}),
+    ];
+    samples.into_iter().map(|sample| Command::Network(serde_json::from_value(sample).unwrap()))
+}
+
 /// Returns a host that has made the reports of [`commands`].
 pub(crate) fn host_row(objects: &[Object]) -> Object {
     let mut host = objects.iter().find(|object| matches!(object.detail, Detail::Host(_))).unwrap().clone();

@@ -32,6 +32,7 @@ fn ceph_health(health: &proto::CephHealth) -> CephHealth {
             proto::CephState::Error => CephState::Error,
         },
         checks: health.checks.iter().take(16).map(|check| check.chars().take(64).collect()).collect(),
+        is_encrypted: health.is_encrypted,
     }
 }
 

@@ -1,7 +1,6 @@
 //! Tests the tunnels and their MTU with pings through a temporary VXLAN, which pass the same firewalls and switches as guests' packets.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
@@ -11,33 +10,61 @@ use socket2::{Domain, Protocol, Socket, Type};
 
 use super::{CheckFailure, CheckPeer, IsOver, probe, udp_socket};
 use crate::data_plane::DataPlane;
+use crate::encryption;
 use crate::error::{Error, ErrorContext as _};
-use crate::kernel::links::{self, LinkSettings, Tunnel, VXLAN_PORT, with_links};
+use crate::kernel::links::{self, LinkSettings, Tunnel, with_links};
 use crate::kernel::namespace::{Namespace, in_namespace, sysctl};
-use crate::kernel::netlink::Netlink;
 use crate::kernel::tables::ForwardingTables;
 use crate::network::mac::Mac;
 use crate::network::reserved::TUNNEL;
 use crate::routing::router;
 
-/// The controllers allocate only higher VNIs to networks.
-const VNI: u32 = 4095;
+/// A tunnel for probes, in a namespace of its own.
+#[derive(Clone, Copy)]
+pub(in crate::data_plane) struct TestTunnel {
+    pub(in crate::data_plane) name: &'static str,
+    /// The controllers allocate only VNIs from 4096 on to networks.
+    pub(in crate::data_plane) vni: u32,
+}
+
+const CHECK: TestTunnel = TestTunnel { name: "check", vni: 4095 };
 /// The sizes of further probes, which narrow down the limit of a path. They are a minimal packet, and common MTUs.
 const SMALLER_SIZES: [u32; 6] = [200, 1350, 1400, 1420, 1450, 1500];
 const ECHO_REQUEST: u8 = 128;
 const ECHO_REPLY: u8 = 129;
 
 impl DataPlane {
-    fn check_namespace(&self) -> Namespace {
-        Namespace::named(format!("{}-check", self.host.name), self.host.mounts_of)
+    pub(in crate::data_plane) fn test_namespace(&self, tunnel: TestTunnel) -> Namespace {
+        Namespace::named(format!("{}-{}", self.host.name, tunnel.name), self.host.mounts_of)
     }
 
-    /// Removes the tunnel of a check, also that of an earlier process.
-    ///
-    /// # Errors
-    /// When the kernel rejects a change.
-    pub fn end_check(&self) -> Result<(), Error> {
-        let namespace = self.check_namespace();
+    /// Returns whether a tunnel can lead to the host with this address.
+    pub(in crate::data_plane) fn is_peer(&self, address: IpAddr) -> bool {
+        address.is_ipv4() == self.host.tunnel_address.is_ipv4() && address != self.host.tunnel_address
+    }
+
+    /// Creates or updates a tunnel to `hosts`, which answers their pings from then on.
+    pub(in crate::data_plane) fn open_test_tunnel(
+        &self,
+        tunnel: TestTunnel,
+        hosts: &BTreeSet<IpAddr>,
+        mtu: u32,
+        source_port: Option<u16>,
+    ) -> Result<(), Error> {
+        let (local, namespace) = (self.host.tunnel_address, self.test_namespace(tunnel));
+        if !namespace.exists() {
+            namespace.create()?;
+        }
+        self.tunnels.admit(tunnel.vni, &hosts.iter().copied().chain([local]).collect())?;
+        self.ensure_vxlan(&namespace.path(), Tunnel { vni: tunnel.vni, local, source_port }, || Ok(()))?;
+        in_namespace(&namespace.path(), || {
+            connect(local, hosts, mtu).with_action(|| "connect a tunnel for probes".to_owned())
+        })
+    }
+
+    /// Removes a tunnel, also that of an earlier process.
+    pub(in crate::data_plane) fn close_test_tunnel(&self, tunnel: TestTunnel) -> Result<(), Error> {
+        let namespace = self.test_namespace(tunnel);
         if !namespace.exists() {
             return Ok(());
         }
@@ -46,10 +73,18 @@ impl DataPlane {
             with_links(|netlink, links| {
                 links.get(TUNNEL).map_or(Ok(()), |link| links::delete(netlink, link.index))
             })
-            .with_action(|| "delete the tunnel of a check".to_owned())
+            .with_action(|| "delete a tunnel for probes".to_owned())
         })?;
-        self.tunnels.admit(VNI, &BTreeSet::new())?;
+        self.tunnels.admit(tunnel.vni, &BTreeSet::new())?;
         namespace.delete()
+    }
+
+    /// Removes the tunnel of a check, also that of an earlier process.
+    ///
+    /// # Errors
+    /// When the kernel rejects a change.
+    pub fn end_check(&self) -> Result<(), Error> {
+        self.close_test_tunnel(CHECK)
     }
 
     pub(super) fn check_tunnels(
@@ -58,30 +93,21 @@ impl DataPlane {
         mtu: u32,
         is_over: IsOver<'_>,
     ) -> Result<Vec<CheckFailure>, Error> {
-        let (local, namespace, action) =
-            (self.host.tunnel_address, self.check_namespace(), || "probe the tunnels".to_owned());
-        let hosts: BTreeSet<IpAddr> = peers
-            .iter()
-            .map(|peer| peer.tunnel_address)
-            .filter(|peer| peer.is_ipv4() == local.is_ipv4() && *peer != local)
-            .collect();
-        namespace.create()?;
-        self.tunnels.admit(VNI, &hosts.iter().copied().chain([local]).collect())?;
+        let (local, action) = (self.host.tunnel_address, || "probe the tunnels".to_owned());
+        let hosts = BTreeSet::from_iter(
+            peers.iter().map(|peer| peer.tunnel_address).filter(|peer| self.is_peer(*peer)),
+        );
+        let port = encryption::port(self.active_generation());
+        self.open_test_tunnel(CHECK, &hosts, mtu, None)?;
         in_namespace(&self.host.namespace, || {
-            let file = File::open(namespace.path()).with_action(action)?;
-            links::add_tunnel(&mut Netlink::default(), TUNNEL, Tunnel { vni: VNI, local }, &file)
-                .with_action(action)?;
-            let _awaits_errors = discover_path_mtus(local, &hosts, mtu).with_action(action)?;
-            let largest = in_namespace(&namespace.path(), || {
-                connect(local, &hosts, mtu)
-                    .and_then(|()| ping(local, &hosts, mtu, is_over))
-                    .with_action(action)
-            })?;
+            let _awaits_errors = discover_path_mtus(local, &hosts, port, mtu).with_action(action)?;
+            let namespace = self.test_namespace(CHECK).path();
+            let largest = in_namespace(&namespace, || ping(local, &hosts, mtu, is_over).with_action(action))?;
             let failure = |peer: &CheckPeer| {
                 let address = peer.tunnel_address;
-                let (test, message) = match (largest.get(&inner_address(address)), path_mtu(address).unwrap_or(mtu)) {
+                let (test, message) = match (largest.get(&inner_address(address)), path_mtu(address, port).unwrap_or(mtu)) {
 _ if !hosts.contains(&address) => ("tunnel", "The hosts need distinct tunnel addresses of one IP version. Correct tunnel-address in agent.toml.".to_owned()),
-(None, _) => ("tunnel", format!("No packet returns through the tunnel. Check tunnel-address, and allow UDP port {VXLAN_PORT} in both directions.")),
+(None, _) => ("tunnel", format!("No packet returns through the tunnel. Check tunnel-address, and allow UDP port {port} in both directions.")),
 (Some(_), path) if path < mtu => ("mtu", format!("The path has an MTU of {path} instead of {mtu}. {}", mtu_remedy(path))),
 (Some(size), _) if *size < mtu => ("mtu", format!("Packets of {size} bytes pass, but those of {mtu} are lost. {}", mtu_remedy(*size))),
 _ => return None,
@@ -102,7 +128,7 @@ fn mtu_remedy(working: u32) -> String {
     format!("Raise the MTU of the interfaces and switches{alternative}.")
 }
 
-fn inner_address(host: IpAddr) -> IpAddr {
+pub(in crate::data_plane) fn inner_address(host: IpAddr) -> IpAddr {
     router(Mac::of_host(host))
 }
 
@@ -113,16 +139,16 @@ fn outer_headers(local: IpAddr) -> u32 {
 
 /// Sends each host a datagram that must not be fragmented, so that a router with a smaller MTU says so. It would silently fragment
 /// tunnel packets. The kernel records the answers while the socket is open.
-fn discover_path_mtus(local: IpAddr, hosts: &BTreeSet<IpAddr>, mtu: u32) -> io::Result<UdpSocket> {
+fn discover_path_mtus(local: IpAddr, hosts: &BTreeSet<IpAddr>, port: u16, mtu: u32) -> io::Result<UdpSocket> {
     let (socket, padding) =
         (UdpSocket::from(udp_socket(local)?), vec![0; (mtu - outer_headers(local)) as usize]);
-    hosts.iter().for_each(|host| _ = socket.send_to(&padding, (*host, VXLAN_PORT)));
+    hosts.iter().for_each(|host| _ = socket.send_to(&padding, (*host, port)));
     Ok(socket)
 }
 
-fn path_mtu(host: IpAddr) -> io::Result<u32> {
+fn path_mtu(host: IpAddr, port: u16) -> io::Result<u32> {
     let socket = udp_socket(host)?;
-    socket.connect(&SocketAddr::new(host, VXLAN_PORT).into())?;
+    socket.connect(&SocketAddr::new(host, port).into())?;
     Ok(if host.is_ipv4() { sockopt::ip_mtu(&socket) } else { sockopt::ipv6_mtu(&socket) }?)
 }
 
@@ -143,7 +169,7 @@ fn connect(local: IpAddr, hosts: &BTreeSet<IpAddr>, mtu: u32) -> io::Result<()> 
 }
 
 /// Returns the size of the largest tunnel packet that each host has answered, by its inner address.
-fn ping(
+pub(in crate::data_plane) fn ping(
     local: IpAddr,
     hosts: &BTreeSet<IpAddr>,
     mtu: u32,

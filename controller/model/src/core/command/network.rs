@@ -9,6 +9,7 @@ use rempart_api::fleet_network::{CheckFailure, NetworkPolicy, NetworkPolicyChang
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::tunnels::{TunnelReport, TunnelStage, TunnelState};
 use crate::core::object::{IssuedCertificate, Mac, OrderChallenges, ProxyState};
 use crate::core::version::ClusterVersion;
 
@@ -46,11 +47,20 @@ pub enum NetworkCommand {
     OrderDeferred(Uuid, String, Timestamp),
     /// The leader moves the renewal of the certificate with this uid from the first time to the second.
     RenewAt(Uuid, Timestamp, Timestamp),
+    /// The leader takes a step in the encryption of the tunnels.
+    Tunnels(TunnelStage),
 }
 
 impl NetworkCommand {
     pub(crate) fn since(&self) -> ClusterVersion {
         match self {
+            Self::Tunnels(_)
+            | Self::Host(_, HostUplink { tunnels: Some(_), .. })
+            | Self::Initialise(NetworkPolicy { unencrypted_tunnels: true, .. })
+            | Self::Change(
+                NetworkPolicyChange { unencrypted_tunnels: Some(_), .. }
+                | NetworkPolicyChange { replace_tunnel_keys: Some(_), .. },
+            ) => ClusterVersion::WITH_ENCRYPTED_TUNNELS,
             Self::Challenges(..) | Self::OrderDeferred(..) | Self::RenewAt(..) => {
                 ClusterVersion::WITH_SHARED_ACME_ACCOUNT
             }
@@ -117,6 +127,9 @@ pub struct FleetNetworkState {
     pub controllers: BTreeMap<u64, ServerAddresses>,
     /// The latest network check.
     pub check: Option<CheckRound>,
+    /// The encryption of the tunnels.
+    #[serde(skip_serializing_if = "TunnelState::is_initial")]
+    pub tunnels: TunnelState,
 }
 
 impl FleetNetworkState {
@@ -154,6 +167,9 @@ pub struct HostUplink {
     /// The state of its links to provider networks, by the names of those.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub provider_links: BTreeMap<String, ProviderLinkReport>,
+    /// Its part in the encryption of the tunnels.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tunnels: Option<Box<TunnelReport>>,
 }
 
 /// The way from a host to a provider network.

@@ -57,8 +57,9 @@ impl State {
                 lookups.hosts_by_own_address.update(versions, own_addresses);
                 lookups.hosts_by_public_address.update(versions, public_addresses);
                 lookups.hosts_by_routed_block.update(versions, routed_blocks);
-                let [old, new] =
-                    versions.map(|host| host.map(|host| (server_addresses(host), host.spec.zone())));
+                let [old, new] = versions.map(|host| {
+                    host.map(|host| (server_addresses(host), host.spec.zone(), tunnel_keys(host)))
+                });
                 if old != new {
                     self.servers_changed = self.applied_index;
                 }
@@ -82,7 +83,7 @@ impl State {
         }
     }
 
-    /// Returns a number that changes whenever a provider network or the object gateway does, or the addresses or the zone of a host.
+    /// Returns a number that changes whenever a provider network or the object gateway does, or the addresses, keys or zone of a host.
     pub fn servers_changed(&self) -> u64 {
         self.servers_changed
     }
@@ -121,6 +122,12 @@ fn server_addresses(object: &Object) -> Vec<IpAddr> {
     let Detail::Host(host) = &object.detail else { return Vec::new() };
     let tunnel = host.report.network.as_ref().map(|network| network.tunnel_address);
     host.uplink.addresses.iter().copied().chain(tunnel).collect()
+}
+
+/// Returns the public keys of a host's tunnels; `None` if it is revoked.
+fn tunnel_keys(object: &Object) -> Option<Vec<(&u32, &String)>> {
+    let Detail::Host(host) = &object.detail else { return None };
+    (!host.is_revoked()).then(|| host.uplink.tunnels.iter().flat_map(|report| &report.keys).collect())
 }
 
 fn own_addresses(object: &Object) -> Vec<IpAddr> {

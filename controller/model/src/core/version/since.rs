@@ -68,6 +68,11 @@ impl Command {
             Self::Model(_) => ClusterVersion(Kind::Model.since()),
             Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
             Self::HostSeen(seen) if seen.report.supports_grpc => ClusterVersion::WITH_SAFE_GRPC,
+            Self::HostSeen(seen)
+                if seen.report.pools.iter().flat_map(|pool| &pool.ceph).any(|ceph| ceph.is_encrypted) =>
+            {
+                ClusterVersion::WITH_ENCRYPTED_TUNNELS
+            }
             Self::HostSeen(seen) if !seen.report.leftover_hardware.is_empty() => {
                 ClusterVersion::WITH_HARDWARE_PROFILES
             }

@@ -15,6 +15,7 @@ impl State {
             (self.network_policy(), closed.public, closed.api);
         let exempt = self.of_kind(Kind::Tenant).filter(|tenant| is_smtp_allowed(tenant));
         view.smtp_tenants = exempt.map(|tenant| tenant.urn.name().to_owned()).collect();
+        view.tunnels = self.tunnel_status();
         let contested = self.contested_blocks();
         for (name, host) in self.hosts().filter(|(_, host)| !host.is_revoked()) {
             let access = match &host.report.network {

@@ -18,7 +18,12 @@ impl Tx {
         match command {
             NetworkCommand::Initialise(policy) => _ = self.network_state().policy.get_or_insert(*policy),
             NetworkCommand::Change(change) => {
-                self.network_state().policy = Some(changed(self.state.network_policy(), change)?)
+                self.network_state().policy = Some(changed(self.state.network_policy(), change)?);
+                self.network_state().tunnels.wants_new_keys |= change.replace_tunnel_keys == Some(true);
+            }
+            NetworkCommand::Tunnels(stage) => {
+                let now = self.now;
+                self.network_state().tunnels.advance(*stage, now);
             }
             NetworkCommand::Controllers(addresses) => self.network_state().controllers.clone_from(addresses),
             NetworkCommand::Health(host, changes) => self.record_health(host, changes),
@@ -83,6 +88,10 @@ fn changed(mut policy: NetworkPolicy, change: &NetworkPolicyChange) -> Result<Ne
     policy.close_servers = change.close_servers.unwrap_or(policy.close_servers || policy.host_uplink);
     policy.block_smtp = change.block_smtp.unwrap_or(policy.block_smtp);
     policy.underlay_mtu = change.underlay_mtu.unwrap_or(policy.underlay_mtu);
+    policy.unencrypted_tunnels = change.unencrypted_tunnels.unwrap_or(policy.unencrypted_tunnels);
+    if policy.unencrypted_tunnels && change.replace_tunnel_keys == Some(true) {
+        return refuse("/replaceTunnelKeys", "needs encrypted tunnels; turn unencryptedTunnels off");
+    }
     if !(1350..=9000).contains(&policy.underlay_mtu) {
         return refuse("/underlayMtu", "must be from 1350 to 9000; with less, guests would have no IPv6");
     }

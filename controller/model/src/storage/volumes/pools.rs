@@ -83,10 +83,13 @@ impl State {
                     hosts: Vec::new(),
                     allocated_mib: self.pooled_mib(pool.id),
                 };
-                all.entry((&pool.name, pool.id, &pool.trouble, &pool.ceph))
-                    .or_insert_with(new)
-                    .hosts
-                    .push(host.urn.name().to_owned());
+                let health = pool.ceph.as_ref().map(|health| (health.state, &health.checks));
+                let status = all.entry((&pool.name, pool.id, &pool.trouble, health)).or_insert_with(new);
+                status.hosts.push(host.urn.name().to_owned());
+                // Not every host may ask Ceph about its encryption.
+                if let (Some(known), Some(own)) = (&mut status.pool.ceph, &pool.ceph) {
+                    known.is_encrypted |= own.is_encrypted;
+                }
             }
         }
         all.into_values().collect()

@@ -308,7 +308,7 @@ fn unhealthy_ceph_is_reported_with_its_checks() {
         (CephState::Warning, Some(Urgency::Soon)),
         (CephState::Error, Some(Urgency::Now)),
     ] {
-        let ceph = Some(CephHealth { state, checks: vec!["OSD_DOWN".to_owned()] });
+        let ceph = Some(CephHealth { state, checks: vec!["OSD_DOWN".to_owned()], is_encrypted: true });
         let pool = HostPool {
             client_addresses: Vec::new(),
             name: "fast".to_owned(),
