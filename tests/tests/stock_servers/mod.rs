@@ -164,7 +164,7 @@ async fn vlans_carry_a_guest_on_stock_kernels() {
 }
 
 #[tokio::test]
-#[ignore = "two emulated servers with Ceph, for 30 minutes: make soak PART=stock-s3"]
+#[ignore = "two emulated servers with Ceph, for an hour: make soak PART=stock-s3"]
 async fn objects_are_encrypted_at_rest_and_survive_a_power_cut() {
     let Some(servers) = StockServers::start_with(["host-storage"; 2], &object_storage::DEVICES).await else {
         return;
