@@ -429,6 +429,8 @@ fn sovereignty(operator: &CliUser) {
     assert_eq!(answer_to("Who can operate the installation?"), (json!(true), "\"operator\"".to_owned()));
     let (known, text) = answer_to("Which other servers do the controllers connect to?");
     assert!(known == true && text.contains("Only other controllers"), "{text}");
+    let (_, paths) = answer_to("Where does data cross the network in clear text?");
+    assert!(paths.contains("guests' packets between hosts"), "{paths}");
     assert_eq!(answer_to("Who manufactured the servers and their firmware?").0, false);
     let page = std::fs::read_to_string(page).expect("the page");
     assert!(
