@@ -11,7 +11,7 @@ pub(crate) mod status;
 use std::sync::Arc;
 
 use rempart_api::compute::PowerState;
-use rempart_api::fleet::HostSpec;
+use rempart_api::fleet::{HostReport, HostSpec};
 use rempart_api::{Kind, Phase, Urn};
 
 use super::failover::fence::request_recovery;
@@ -91,6 +91,11 @@ impl Tx {
         (host.reachable, host.fence_obstacle) = (true, None);
         if let Some(fence) = &mut host.fence {
             (fence.confirmed_by, fence.power_off, fence.recovering) = (None, false, false);
+        }
+        let address = |report: &HostReport| report.network.as_ref().map(|network| network.tunnel_address);
+        if address(&host.report) != address(&seen.report) {
+            // The host must claim its new address, which another host may have.
+            host.uplink.tunnels.iter_mut().for_each(|report| report.keys.clear());
         }
         host.report = seen.report.clone();
         host.traits = seen.traits.clone();

@@ -74,6 +74,10 @@ impl State {
 
     /// Returns whether a host's report would change nothing. Reports of revoked and removed hosts are ignored.
     pub fn knows_uplink(&self, host: &str, uplink: &HostUplink) -> bool {
-        self.host_detail(host).is_none_or(|host| host.is_revoked() || host.uplink == *uplink)
+        self.host_detail(host).is_none_or(|known| {
+            known.is_revoked()
+                || known.uplink == *uplink
+                || known.uplink == self.accepted_uplink(host, uplink)
+        })
     }
 }

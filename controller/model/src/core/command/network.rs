@@ -167,7 +167,7 @@ pub struct HostUplink {
     /// The state of its links to provider networks, by the names of those.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub provider_links: BTreeMap<String, ProviderLinkReport>,
-    /// Its part in the encryption of the tunnels.
+    /// The host's part in the encryption of the tunnels.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tunnels: Option<Box<TunnelReport>>,
 }

@@ -50,10 +50,10 @@ impl TunnelState {
 pub struct TunnelReport {
     /// The stage that the host has put in force.
     pub stage: TunnelStage,
-    /// Its public keys, in Base64.
+    /// The host's public keys, in Base64.
     pub keys: BTreeMap<KeyGeneration, String>,
     /// The id of the probe that has reached all other hosts; 0 for none.
     pub passed_probe: u64,
-    /// Its faults, and the hosts that it cannot reach.
+    /// The host's faults, and the peers that it cannot reach.
     pub failures: Vec<CheckFailure>,
 }

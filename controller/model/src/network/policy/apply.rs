@@ -22,6 +22,13 @@ impl Tx {
                 self.network_state().tunnels.wants_new_keys |= change.replace_tunnel_keys == Some(true);
             }
             NetworkCommand::Tunnels(stage) => {
+                // The opt-out in a restored backup is outdated if the hosts have encrypted since.
+                if stage.leads_to_encryption() && self.state.stage_of_hosts() == Some(*stage) {
+                    self.network_state()
+                        .policy
+                        .iter_mut()
+                        .for_each(|policy| policy.unencrypted_tunnels = false);
+                }
                 let now = self.now;
                 self.network_state().tunnels.advance(*stage, now);
             }
@@ -50,7 +57,8 @@ impl Tx {
             }
             NetworkCommand::Host(host, uplink) if self.state.knows_uplink(host, uplink) => {}
             NetworkCommand::Host(host, uplink) => {
-                self.record_on_host(host, |host| host.uplink = uplink.clone())?
+                let uplink = self.state.accepted_uplink(host, uplink);
+                self.record_on_host(host, |host| host.uplink = uplink)?
             }
         }
         Ok(Answer::Done)

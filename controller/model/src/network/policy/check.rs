@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::net::SocketAddr;
 
 use rempart_api::Timestamp;
-use rempart_api::fleet_network::{CheckState, HostAccess};
+use rempart_api::fleet_network::{CheckFailure, CheckState, HostAccess};
 
 use crate::core::agents::AgentFeature;
 use crate::core::command::network::{CheckResult, CheckRound};
@@ -74,17 +74,23 @@ impl State {
             view.check = if is_running { CheckState::Running } else { CheckState::NotChecked };
             return;
         };
-        view.failures.clone_from(&result.failures);
         // A peer that has not reported may not have listened, so its silence says nothing about the network.
-        view.failures.retain_mut(|failure| {
-            let is_local = failure.peers.is_empty();
-            failure.peers.retain(|peer| self.check_result(peer).is_some());
-            is_local || !failure.peers.is_empty()
-        });
+        view.failures = failures_among(&result.failures, |peer| self.check_result(peer).is_some());
         view.check = if view.failures.is_empty() && view.problems.is_empty() {
             CheckState::Passed
         } else {
             CheckState::Failed
         };
     }
+}
+
+/// Returns the failures that are a host's own, and those with the peers that count.
+pub(super) fn failures_among(failures: &[CheckFailure], counts: impl Fn(&str) -> bool) -> Vec<CheckFailure> {
+    let mut failures = failures.to_vec();
+    failures.retain_mut(|failure| {
+        let is_local = failure.peers.is_empty();
+        failure.peers.retain(|peer| counts(peer));
+        is_local || !failure.peers.is_empty()
+    });
+    failures
 }

@@ -5,7 +5,7 @@
 //! 3. Once all have changed, they drop the previous generation.
 //!
 //! Invariants: a step waits for every host that is not revoked, because guests keep running while their agent is down; only the
-//! operator's policy leads to clear text.
+//! operator's policy leads to clear text; a tunnel address or a key belongs to the first host that has reported it.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -15,6 +15,9 @@ use rempart_api::fleet_network::{CheckFailure, TunnelChange, TunnelStatus};
 use rempart_api::release::Release;
 use xxhash_rust::xxh3::Xxh3;
 
+use super::check::failures_among;
+use crate::core::agents::AgentFeature;
+use crate::core::command::network::HostUplink;
 use crate::core::command::tunnels::{CLEAR_TEXT, KeyGeneration, TunnelReport, TunnelStage, TunnelState};
 use crate::core::object::HostDetail;
 use crate::core::state::State;
@@ -41,7 +44,7 @@ pub struct TunnelPeer<'a> {
     pub name: &'a str,
     /// The host's tunnel endpoint.
     pub address: IpAddr,
-    /// Its public keys. It has none while another host claims its address or one of its keys, and could so get its packets.
+    /// The host's public keys.
     pub keys: BTreeMap<KeyGeneration, &'a str>,
 }
 
@@ -65,17 +68,22 @@ impl State {
         self.tunnel_hosts().map(|(name, _, host)| (name, host.uplink.tunnels.as_deref()))
     }
 
-    /// Returns the hosts that share their tunnel address or a key with another, each with all the claimants.
-    fn contested_tunnels(&self) -> BTreeMap<&str, Vec<&str>> {
-        let mut claims: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-        for (name, address, host) in self.tunnel_hosts() {
-            let keys = host.uplink.tunnels.iter().flat_map(|report| report.keys.values().cloned());
-            for claim in keys.chain([address.to_string()]) {
-                claims.entry(claim).or_default().push(name);
-            }
+    /// Returns a host's report as it is stored. It loses its keys if another host has one of them, or has keys for the same
+    /// address, because the peers would then send that host's packets to this one.
+    pub(super) fn accepted_uplink(&self, host: &str, uplink: &HostUplink) -> HostUplink {
+        let network = self.host_detail(host).and_then(|host| host.report.network.as_ref());
+        let address = network.map(|network| network.tunnel_address);
+        let is_taken =
+            self.tunnel_hosts().filter(|(name, ..)| *name != host).any(|(_, other_address, other)| {
+                keys_of(&other.uplink).any(|(_, key)| {
+                    Some(other_address) == address || keys_of(uplink).any(|(_, own)| own == key)
+                })
+            });
+        let mut accepted = uplink.clone();
+        if is_taken && let Some(report) = &mut accepted.tunnels {
+            report.keys.clear();
         }
-        let shared = claims.values().filter(|hosts| hosts.len() > 1);
-        shared.flat_map(|hosts| hosts.iter().map(|host| (*host, hosts.clone()))).collect()
+        accepted
     }
 
     /// Returns the instructions for hosts; `None` if the tunnels have always been in clear text.
@@ -84,12 +92,9 @@ impl State {
         if stage.step == 0 {
             return None;
         }
-        let contested = self.contested_tunnels();
         let mut peers = Vec::new();
         for (name, address, host) in self.tunnel_hosts() {
-            let report = host.uplink.tunnels.iter().filter(|_| !contested.contains_key(name));
-            let keys =
-                report.flat_map(|report| &report.keys).map(|(generation, key)| (*generation, key.as_str()));
+            let keys = keys_of(&host.uplink).map(|(generation, key)| (*generation, key.as_str()));
             peers.push(TunnelPeer { name, address, keys: keys.collect() });
         }
         Some(TunnelOrder { stage, probe: probe_id(stage, &peers).unwrap_or_default(), peers })
@@ -102,24 +107,22 @@ impl State {
             return Vec::new();
         }
         let probe = self.tunnel_order().map_or(0, |order| order.probe);
-        let contested = self.contested_tunnels();
-        let is_done = |name: &str, report: &TunnelReport| match stage.next {
+        let is_done = |report: &TunnelReport| match stage.next {
+            // The probe has not begun, and only the hosts that delay it are named.
+            Some(next) if probe == 0 => report.keys.contains_key(&next),
             // The host has outlived a restored control plane.
             _ if report.stage.step > stage.step => true,
             _ if report.stage != stage => false,
             None => true,
-            // The probe has not begun, and only the hosts that delay it are named.
-            Some(next) if probe == 0 => report.keys.contains_key(&next) && !contested.contains_key(name),
             Some(_) => report.passed_probe == probe,
         };
-        let awaited =
-            self.tunnel_reports().filter(|(name, report)| !report.is_some_and(|own| is_done(name, own)));
+        let awaited = self.tunnel_reports().filter(|(_, report)| !report.is_some_and(is_done));
         awaited.map(|(name, _)| name).collect()
     }
 
     /// Returns the stage that most hosts have already reached, if the control plane was restored to an earlier one.
     /// A majority is needed, so that one host cannot choose the stage.
-    fn stage_of_hosts(&self) -> Option<TunnelStage> {
+    pub(super) fn stage_of_hosts(&self) -> Option<TunnelStage> {
         let stages =
             self.tunnel_reports().map(|(_, report)| report.map(|report| report.stage).unwrap_or_default());
         let mut stages = Vec::from_iter(stages);
@@ -163,7 +166,8 @@ impl State {
     /// Returns whether an agent of this release would send in clear text, to hosts that drop that.
     pub fn is_too_old_for_tunnels(&self, agent_version: &str) -> bool {
         self.core.network.tunnels.stage.active != CLEAR_TEXT
-            && Release::parse(agent_version).is_some_and(|release| release < Release::new(0, 6))
+            && Release::parse(agent_version)
+                .is_some_and(|release| release < AgentFeature::EncryptedTunnels.release())
     }
 
     pub(crate) fn tunnel_status(&self) -> TunnelStatus {
@@ -194,25 +198,36 @@ impl State {
         }
         let is_reachable = |host: &str| self.host_detail(host).is_some_and(|host| host.reachable);
         for (name, report) in self.tunnel_reports().filter(|(name, _)| is_reachable(name)) {
-            for mut failure in report.into_iter().flat_map(|report| report.failures.clone()) {
-                // A host that is down has a finding of its own.
-                let is_local = failure.peers.is_empty();
-                failure.peers.retain(|peer| is_reachable(peer));
-                if is_local || !failure.peers.is_empty() {
-                    all.entry(name.to_owned()).or_default().push(failure);
-                }
+            // A host that is down has a finding of its own.
+            let failures = report.map(|report| failures_among(&report.failures, is_reachable));
+            all.insert(name.to_owned(), failures.unwrap_or_default());
+        }
+        let holders = self.tunnel_hosts().filter(|(_, _, host)| keys_of(&host.uplink).next().is_some());
+        let holders = BTreeMap::from_iter(holders.map(|(name, address, _)| (address, name)));
+        for (name, address, _) in self.tunnel_hosts() {
+            if let Some(holder) = holders.get(&address).filter(|holder| **holder != name) {
+                all.entry(name.to_owned()).or_default().push(CheckFailure {
+                    test: "tunnel".to_owned(),
+                    peers: vec![(*holder).to_owned()],
+                    message: "The hosts have the same tunnel address. Correct tunnel-address, or remove the host that is gone."
+                        .to_owned(),
+                });
             }
         }
-        for (name, claimants) in self.contested_tunnels() {
-            all.entry(name.to_owned()).or_default().push(CheckFailure {
-                test: "tunnel".to_owned(),
-                peers: claimants.into_iter().filter(|other| *other != name).map(str::to_owned).collect(),
-                message: "The hosts have the same tunnel address or key. Correct tunnel-address, or remove the host that is gone."
-                    .to_owned(),
-            });
-        }
+        all.retain(|_, failures| !failures.is_empty());
         all
     }
+}
+
+impl TunnelStage {
+    /// Returns whether the tunnels are encrypted once the change that this stage belongs to has ended.
+    pub(super) fn leads_to_encryption(self) -> bool {
+        self.next.unwrap_or(self.active) != CLEAR_TEXT
+    }
+}
+
+fn keys_of(uplink: &HostUplink) -> impl Iterator<Item = (&KeyGeneration, &String)> {
+    uplink.tunnels.iter().flat_map(|report| &report.keys)
 }
 
 fn probe_id(stage: TunnelStage, peers: &[TunnelPeer<'_>]) -> Option<u64> {

@@ -10,10 +10,14 @@ impl World {
     fn with_tunnel_hosts(addresses: &[u8]) -> World {
         let mut world = World::new();
         for (number, last) in (1..).zip(addresses) {
-            let network = Some(HostNetwork { tunnel_address: [192, 168, 70, *last].into(), outside: false });
-            world.join(&format!("h{number}"), "a", HostReport { network, ..migrating_host() });
+            world.join_with_tunnel(&format!("h{number}"), *last);
         }
         world
+    }
+
+    fn join_with_tunnel(&mut self, host: &str, last: u8) {
+        let network = Some(HostNetwork { tunnel_address: [192, 168, 70, last].into(), outside: false });
+        self.join(host, "a", HostReport { network, ..migrating_host() });
     }
 
     fn stage(&self) -> TunnelStage {
@@ -106,16 +110,42 @@ fn each_step_waits_for_every_host() {
 
 #[test]
 fn host_cannot_claim_the_packets_of_another() {
-    let mut world = World::with_tunnel_hosts(&[1, 1, 3]);
+    let mut world = World::with_tunnel_hosts(&[1, 2, 3]);
     world.lead_tunnels();
+    (0..3).for_each(|_| world.follow_tunnels(&["h1", "h2", "h3"]));
+    let keys = |world: &World| {
+        Vec::from_iter(world.state.tunnel_order().unwrap().peers.iter().map(|peer| peer.keys.len()))
+    };
+    let copied = world.state.uplink_of("h3").unwrap().clone();
+    world.done(Command::Network(Box::new(NetworkCommand::Host("h2".to_owned(), copied.clone()))));
+    assert!(world.state.knows_uplink("h2", &copied));
+    assert_eq!(keys(&world), [1, 0, 1]);
+
+    world.join_with_tunnel("h1", 3);
+    assert_eq!(keys(&world), [0, 0, 1]);
     world.follow_tunnels(&["h1", "h2", "h3"]);
-    let peers = world.state.tunnel_order().unwrap().peers;
-    assert_eq!(Vec::from_iter(peers.iter().map(|peer| peer.keys.len())), [0, 0, 1]);
-    let status = world.state.tunnel_status();
-    assert_eq!(
-        (&status.waits_for[..], &status.failures["h1"][0].peers[..]),
-        (&BOTH.map(String::from)[..], &["h2".to_owned()][..])
-    );
+    assert_eq!(keys(&world), [0, 1, 1]);
+    assert_eq!(world.state.tunnel_status().failures["h1"][0].peers, ["h3"]);
+}
+
+#[test]
+fn host_at_a_later_step_cannot_skip_the_probe() {
+    let mut world = World::with_tunnel_hosts(&[1, 2, 3]);
+    world.lead_tunnels();
+    world.report_tunnels("h3", TunnelStage { step: 99, ..TunnelStage::default() }, false);
+    world.follow_tunnels(&BOTH);
+    assert_eq!(world.generations(), (None, 0, Some(1)));
+    assert_eq!(world.state.tunnel_status().waits_for, ["h3"]);
+}
+
+#[test]
+fn restored_opt_out_does_not_end_a_later_encryption() {
+    let mut world = World::with_tunnel_hosts(&[1, 2]);
+    world.change_tunnels(json!({"unencryptedTunnels": true}));
+    let later = TunnelStage { step: 3, active: 1, next: None, previous: None };
+    BOTH.iter().for_each(|host| world.report_tunnels(host, later, false));
+    world.lead_tunnels();
+    assert_eq!((world.stage(), world.state.network_policy().unencrypted_tunnels), (later, false));
 }
 
 #[test]
