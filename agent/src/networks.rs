@@ -84,7 +84,7 @@ pub struct Networks {
     reports: NetworkReports,
     /// The public addresses that this host holds, and therefore claims.
     held: watch::Sender<BTreeSet<IpAddr>>,
-    /// It keeps the policy and the keys across restarts, so that guests stay online and filtered without the controllers.
+    /// The directory that keeps the policy and the keys across restarts, so that guests stay online and filtered without the controllers.
     data: DataDir,
     policy_changed: Notify,
     /// The network check that the controllers are running.
@@ -110,7 +110,7 @@ type NetworkSlot = Arc<Mutex<Option<Arc<Network>>>>;
 impl Networks {
     /// Creates the manager, which changes nothing until [`Networks::run`].
     pub fn new(plane: DataPlane, ledger: SharedLedger, data: DataDir) -> Arc<Self> {
-        let policy = policy::load(&data.network_policy_file());
+        let policy = policy::at_start(&data);
         let tunnel_order = watch::Sender::new(policy.tunnels.clone());
         plane.set_policy(policy);
         Arc::new(Self {

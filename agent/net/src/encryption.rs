@@ -22,8 +22,8 @@ use crate::firewall::family;
 use crate::host::HostConfig;
 use crate::host::tunnel_order::{CLEAR_TEXT, KeyGeneration, TunnelOrder};
 use crate::kernel::links::{VXLAN_PORT, with_links};
-use crate::kernel::namespace::{in_namespace, run, sysctl};
-use crate::kernel::nft::{self, InstalledRulesets};
+use crate::kernel::namespace::{in_namespace, ip, run, sysctl};
+use crate::kernel::nft::InstalledRulesets;
 use crate::kernel::ruleset::Ruleset;
 
 const TABLE: &str = "inet rempart-encryption";
@@ -71,8 +71,20 @@ struct RoutingRule {
     dport: Option<u16>,
 }
 
-fn ip(arguments: &[&str], input: &str) -> io::Result<Vec<u8>> {
-    run(Command::new("ip").args(arguments), input)
+/// The reason why an order is not fully in force.
+#[derive(Debug, thiserror::Error)]
+pub enum EncryptionError {
+    /// The kernel has rejected the rules, so the host is still at an earlier stage.
+    #[error(transparent)]
+    Rules(#[from] Error),
+    /// The rules are in force, but a device has failed. The host sends nothing that it should encrypt.
+    #[error(
+        "The host cannot encrypt. It needs a kernel with WireGuard, the package wireguard-tools, and free UDP ports {first} and \
+         {second}. Its agent reports: {0}",
+        first = PORTS[0],
+        second = PORTS[1]
+    )]
+    Devices(Error),
 }
 
 impl Encryption {
@@ -94,13 +106,12 @@ impl Encryption {
         Ok(())
     }
 
-    /// Puts an order in force, with this host's private keys in Base64. The inner result is that of the devices: their failure must
-    /// not keep the rules out.
+    /// Puts an order in force, with this host's private keys in Base64. A failure of the devices does not keep the rules out.
     pub(crate) fn apply(
         &self,
         order: &TunnelOrder,
         keys: &BTreeMap<KeyGeneration, String>,
-    ) -> Result<Result<(), Error>, Error> {
+    ) -> Result<(), EncryptionError> {
         let mut is_guarded = self.is_guarded.lock();
         let devices = in_namespace(&self.host.namespace, || {
             let devices = keys.iter().try_for_each(|(generation, key)| self.open(order, *generation, key));
@@ -110,19 +121,13 @@ impl Encryption {
             Ok(devices.and(unused.try_for_each(|slot| self.close(slot))))
         })?;
         *is_guarded = true;
-        Ok(devices)
+        devices.map_err(EncryptionError::Devices)
     }
 
     /// Reinstalls the nftables rules if another program removed them.
     pub(crate) fn restore(&self) -> Result<(), Error> {
         let _turn = self.is_guarded.lock();
-        let Some(rules) = self.rulesets.read(RULESET_NAME) else { return Ok(()) };
-        in_namespace(&self.host.namespace, || {
-            if nft::elements(TABLE, DEVICES).is_ok() {
-                return Ok(());
-            }
-            nft::nft(&rules.full_script()).with_action(|| "restore the rules of the encryption".to_owned())
-        })
+        in_namespace(&self.host.namespace, || self.rulesets.restore(RULESET_NAME, TABLE, DEVICES))
     }
 
     /// Creates and configures the device of a generation. The sessions of unchanged peers continue.
@@ -168,7 +173,7 @@ impl Encryption {
 
     fn apply_rules(&self, order: &TunnelOrder) -> Result<(), Error> {
         self.route(order).with_action(|| "set the routing rules of the tunnels".to_owned())?;
-        if order.generations_with_keys().next().is_some() {
+        if order.stage.generations_with_keys().next().is_some() {
             self.rulesets.apply(RULESET_NAME, &self.filter(order), || Ok(()))
         } else if self.rulesets.path(RULESET_NAME).exists() {
             self.rulesets.clear(RULESET_NAME, TABLE)
@@ -179,7 +184,7 @@ impl Encryption {
 
     /// Adds the missing routing rules before it deletes the obsolete ones, so that no packet is without a route.
     fn route(&self, order: &TunnelOrder) -> io::Result<()> {
-        let (probed, sending) = (order.next.map(port), port(order.active));
+        let (probed, sending) = (order.stage.next.map(port), port(order.stage.active));
         let probes = |port: u16, table: &dyn Display| {
             let first = probe_port(port);
             (probed == Some(port), format!("sport {first}-{} lookup {table}", first + 1))
@@ -187,10 +192,9 @@ impl Encryption {
         let mut rules = vec![probes(VXLAN_PORT, &"main")];
         rules.extend(PORTS.map(|port| probes(port, &port)));
         rules.extend(PORTS.map(|port| (sending == port, format!("lookup {port}"))));
-        rules.push((order.active != CLEAR_TEXT, "unreachable".to_owned()));
+        rules.push((order.stage.active != CLEAR_TEXT, "unreachable".to_owned()));
 
-        let listed: Vec<RoutingRule> =
-            serde_json::from_slice(&ip(&[self.ip_version(), "-json", "rule"], "")?)?;
+        let listed: Vec<RoutingRule> = serde_json::from_str(&ip(&[self.ip_version(), "-json", "rule"], "")?)?;
         let present: BTreeSet<u32> =
             listed.iter().filter(|rule| rule.dport == Some(VXLAN_PORT)).map(|rule| rule.priority).collect();
         let (mut additions, mut deletions) = (String::new(), String::new());
@@ -236,13 +240,13 @@ impl Encryption {
             "icmpv6 type { destination-unreachable, time-exceeded, parameter-problem } @th,400,16"
         };
         let mut sent = vec![untracked("saddr"), format!("oifname != \"lo\" {quote} {VXLAN_PORT} drop")];
-        if order.active != CLEAR_TEXT && order.next != Some(CLEAR_TEXT) {
+        if order.stage.active != CLEAR_TEXT && order.stage.next != Some(CLEAR_TEXT) {
             sent.push(format!(
                 "{ip} saddr {local} udp dport {VXLAN_PORT} oifname != @{DEVICES} oifname != \"lo\" drop"
             ));
         }
         rules.chain("sent", &hook("output", -300), sent);
-        let clear_text = (!order.accepts_clear_text())
+        let clear_text = (!order.stage.accepts_clear_text())
             .then(|| format!("udp dport {VXLAN_PORT} iifname != @{DEVICES} iifname != \"lo\" drop"));
         rules.chain("clear_text", &hook("input", 0), clear_text);
         rules

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde_json::Value;
 
-use crate::error::{Error, ErrorContext as _};
+use crate::error::Error;
 use crate::kernel::namespace::in_namespace;
 use crate::kernel::nft::{self, InstalledRulesets};
 use crate::kernel::ruleset::{MAIN_TABLE, Ruleset};
@@ -62,14 +62,7 @@ impl TunnelFilter {
     /// Reinstalls the rules if another program removed them, for example with `nft flush ruleset`.
     pub(crate) fn restore(&self) -> Result<(), Error> {
         let _turn = self.update_lock.lock();
-        in_namespace(&self.host, || match self.rulesets.read(RULESET_NAME) {
-            Some(rules) if nft::elements(MAIN_TABLE, PEERS[0].0).is_err() => {
-                tracing::warn!("the rules that protect tunnels were removed from this host; restoring them");
-                // The note stays, so that a failed attempt is repeated.
-                nft::nft(&rules.full_script()).with_action(|| "restore the rules of the tunnels".to_owned())
-            }
-            _ => Ok(()),
-        })
+        in_namespace(&self.host, || self.rulesets.restore(RULESET_NAME, MAIN_TABLE, PEERS[0].0))
     }
 }
 

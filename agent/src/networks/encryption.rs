@@ -1,7 +1,8 @@
 //! Follows the controllers' orders for the encryption of the tunnels: makes this host's keys, probes its peers, and reports.
 //!
 //! Invariants: a private key never leaves the host, and is on its disk before the public one is reported; a step is reported only
-//! once it is in force; an order never replaces one of a later step, which a restored control plane would otherwise do.
+//! once it is in force; an order never replaces one of a later step, which a restored control plane would otherwise do; a host that
+//! has keys but has lost its order sends nothing in clear text.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -13,7 +14,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rempart_backup_repository::key::Identity;
 use rempart_mutual_tls::file::write_secret;
-use rempart_net::{CLEAR_TEXT, CheckFailure, KeyGeneration, TunnelOrder, TunnelPeer};
+use rempart_net::{
+    CLEAR_TEXT, CheckFailure, EncryptionError, KeyGeneration, TunnelOrder, TunnelPeer, TunnelStage,
+};
 use rempart_proto::agent::v1 as wire;
 
 use super::Networks;
@@ -28,6 +31,7 @@ const MIN_PAUSE: Duration = Duration::from_secs(4);
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// The time for which a silent peer is not reported. It may not have this host's key yet.
 const GRACE: Duration = Duration::from_secs(30);
+const ETHERNET_MTU: u32 = 1500;
 
 /// The results of earlier rounds for the same step.
 #[derive(Default)]
@@ -51,22 +55,31 @@ pub(super) fn order(message: &wire::TunnelOrder) -> TunnelOrder {
     let wire::TunnelStage { step, active, next, previous } = message.stage.unwrap_or_default();
     let peers = message.peers.iter().filter_map(peer).collect();
     TunnelOrder {
-        step,
-        active,
-        next,
-        previous,
+        stage: TunnelStage { step, active, next, previous },
         probe: message.probe,
         underlay_mtu: message.underlay_mtu,
         peers,
     }
 }
 
-/// Returns the keys of an order's generations from `directory`. It makes the missing ones, and deletes all others.
-fn load_keys(directory: &Path, order: &TunnelOrder) -> io::Result<BTreeMap<KeyGeneration, Identity>> {
-    fs::create_dir_all(directory)?;
-    durable::sync_directory(durable::parent(directory)?)?;
+/// Returns the order for a host that has lost its stored one; `None` if it has no keys in `directory`. The order keeps the keys, and
+/// has no peers, so nothing leaves the host until any order of the controllers replaces it.
+pub(super) fn order_from_keys(directory: &Path) -> Option<TunnelOrder> {
+    let names = fs::read_dir(directory).ok()?.flatten().map(|entry| entry.file_name());
+    let mut generations = BTreeSet::from_iter(names.filter_map(|name| name.to_str()?.parse().ok()));
+    let active = generations.pop_last()?;
+    let stage = TunnelStage { step: 0, active, next: None, previous: generations.pop_last() };
+    Some(TunnelOrder { stage, underlay_mtu: ETHERNET_MTU, ..TunnelOrder::default() })
+}
+
+/// Returns the keys of a stage's generations from `directory`. It makes the missing ones, and deletes all others.
+fn load_keys(directory: &Path, stage: TunnelStage) -> io::Result<BTreeMap<KeyGeneration, Identity>> {
+    if !directory.exists() {
+        fs::create_dir_all(directory)?;
+        durable::sync_directory(durable::parent(directory)?)?;
+    }
     let mut keys = BTreeMap::new();
-    for generation in order.generations_with_keys() {
+    for generation in stage.generations_with_keys() {
         let path = directory.join(generation.to_string());
         let key = match durable::or_missing(fs::read(&path))?.and_then(|bytes| bytes.try_into().ok()) {
             Some(bytes) => Identity::from_bytes(bytes),
@@ -95,40 +108,44 @@ impl Networks {
         let mut pause = MIN_PAUSE;
         loop {
             let order = orders.borrow_and_update().clone();
+            let mut needs_rounds = false;
             if let Some(order) = order {
                 let (networks, stopping) = (self.clone(), stop.clone());
                 let round = move || {
-                    if let Err(error) = networks.run_round(&order, &mut probes, &stopping) {
-                        tracing::warn!(%error, "failed to encrypt the tunnels; retrying");
-                    }
-                    probes
+                    let outcome = networks.run_round(&order, &mut probes, &stopping);
+                    let outcome = outcome.inspect_err(
+                        |error| tracing::warn!(%error, "failed to encrypt the tunnels; retrying"),
+                    );
+                    // Tunnels that stay in clear text have nothing to probe or to restore.
+                    (probes, outcome.is_err() || order.stage.generations_with_keys().next().is_some())
                 };
-                probes = tokio::task::spawn_blocking(round).await.unwrap_or_default();
+                (probes, needs_rounds) =
+                    tokio::task::spawn_blocking(round).await.unwrap_or((Probes::default(), true));
             }
             pause = tokio::select! {
                 Ok(()) = orders.changed() => MIN_PAUSE,
-                () = tokio::time::sleep(pause) => (pause * 2).min(MAX_PAUSE),
+                () = tokio::time::sleep(pause), if needs_rounds => (pause * 2).min(MAX_PAUSE),
                 () = stop.wait() => return,
             };
         }
     }
 
     fn run_round(&self, order: &TunnelOrder, probes: &mut Probes, stop: &StopSignal) -> anyhow::Result<()> {
-        if probes.step != order.step {
-            *probes = Probes { step: order.step, ..Probes::default() };
+        if probes.step != order.stage.step {
+            *probes = Probes { step: order.stage.step, ..Probes::default() };
         }
-        let keys = load_keys(&self.data.tunnel_keys_dir(), order)?;
+        let keys = load_keys(&self.data.tunnel_keys_dir(), order.stage)?;
         let private =
             keys.iter().map(|(generation, key)| (*generation, STANDARD.encode(key.bytes()))).collect();
         let outcome = self.plane.encrypt_tunnels(order, &private);
-        let TunnelOrder { step, active, next, previous, .. } = *order;
+        let TunnelStage { step, active, next, previous } = order.stage;
         let stage = match outcome {
-            Ok(_) => Some(wire::TunnelStage { step, active, next, previous }),
-            Err(_) => self.tunnel_report.lock().as_ref().and_then(|last| last.stage),
+            Err(EncryptionError::Rules(_)) => self.tunnel_report.lock().as_ref().and_then(|last| last.stage),
+            _ => Some(wire::TunnelStage { step, active, next, previous }),
         };
         let mut report = wire::TunnelReport { stage, ..wire::TunnelReport::default() };
         // Without keys, the other hosts do not blame their firewalls. An active key is never withdrawn for a passing fault.
-        if matches!(outcome, Ok(Ok(()))) || active != CLEAR_TEXT {
+        if outcome.is_ok() || active != CLEAR_TEXT {
             for (generation, key) in &keys {
                 report
                     .keys
@@ -136,14 +153,12 @@ impl Networks {
             }
         }
         match outcome {
-            Ok(Ok(())) => {}
+            Ok(()) => {}
             // A host that cannot encrypt can still return to clear text.
-            Ok(Err(_)) if next == Some(CLEAR_TEXT) || order.probed().is_none() => {}
-            Ok(Err(error)) | Err(error) => {
-                let message = format!(
-                    "The host cannot encrypt. It needs a kernel with WireGuard, the package wireguard-tools, and free UDP ports 4790 \
-                     and 4791. Its agent reports: {error}"
-                );
+            Err(EncryptionError::Devices(_))
+                if next == Some(CLEAR_TEXT) || order.stage.probed().is_none() => {}
+            Err(error) => {
+                let message = error.to_string();
                 report.failures.push(failure_message(CheckFailure {
                     test: "tunnel",
                     peers: Vec::new(),
@@ -197,7 +212,7 @@ fn keys_last_as_long_as_their_generation() {
     let dir = tempfile::tempdir().unwrap();
     let load = |active, next| {
         let keys =
-            load_keys(&dir.path().join("keys"), &TunnelOrder { active, next, ..TunnelOrder::default() })
+            load_keys(&dir.path().join("keys"), TunnelStage { active, next, ..TunnelStage::default() })
                 .unwrap();
         Vec::from_iter(keys.values().map(|key| *key.bytes()))
     };

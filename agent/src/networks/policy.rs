@@ -10,15 +10,24 @@ use rempart_net::{CLEAR_TEXT, HostPolicy, HostSurvey, ProviderLinkSurvey, Provid
 use rempart_proto::agent::v1 as wire;
 
 use super::Networks;
+use super::encryption::order_from_keys;
 use crate::desired::network::{parsed, provider_link};
+use crate::layout::DataDir;
 use crate::stop::StopSignal;
 
 /// The interval between surveys. It bounds the guests' outage after another program has flushed the host's rules.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Reads the stored policy. A host without one waits for the controllers, and gives its guests no uplink until then.
-pub(super) fn load(file: &Path) -> HostPolicy {
+fn load(file: &Path) -> HostPolicy {
     serde_json::from_slice(&fs::read(file).unwrap_or_default()).unwrap_or_default()
+}
+
+/// Returns the policy with which the agent starts.
+pub(super) fn at_start(data: &DataDir) -> HostPolicy {
+    let policy = load(&data.network_policy_file());
+    let tunnels = policy.tunnels.or_else(|| order_from_keys(&data.tunnel_keys_dir()));
+    HostPolicy { tunnels, ..policy }
 }
 
 impl Networks {
@@ -27,7 +36,7 @@ impl Networks {
         let last = self.tunnel_order.borrow().clone();
         let order = message.tunnels.as_ref().map(super::encryption::order);
         let policy = HostPolicy {
-            tunnels: last.into_iter().chain(order).max_by_key(|order| order.step),
+            tunnels: last.into_iter().chain(order).max_by_key(|order| order.stage.step),
             host_uplink: message.host_uplink,
             servers: parsed(&message.servers).map_err(io::Error::other)?,
             api: parsed(&message.api).map_err(io::Error::other)?,
@@ -134,6 +143,18 @@ fn message(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn host_with_keys_and_a_damaged_policy_sends_no_clear_text() {
+        let dir = tempfile::tempdir().unwrap();
+        let data = DataDir::new(dir.path());
+        fs::write(data.network_policy_file(), "{").unwrap();
+        fs::create_dir_all(data.tunnel_keys_dir()).unwrap();
+        assert_eq!(at_start(&data).tunnels, None);
+        ["9", "10"].iter().for_each(|name| fs::write(data.tunnel_keys_dir().join(name), [0; 32]).unwrap());
+        let stage = at_start(&data).tunnels.unwrap().stage;
+        assert_eq!((stage.step, stage.previous, stage.active), (0, Some(9), 10));
+    }
 
     #[test]
     fn the_policy_file_of_each_release_is_read_whole() {

@@ -48,6 +48,15 @@ impl CheckFailure {
     fn new(test: &'static str, peer: Option<&CheckPeer>, message: String) -> CheckFailure {
         CheckFailure { test, peers: peer.iter().map(|peer| peer.name.clone()).collect(), message }
     }
+
+    /// Returns one failure for each distinct fault, with all its peers.
+    pub(super) fn merged(failures: impl IntoIterator<Item = CheckFailure>) -> Vec<CheckFailure> {
+        let mut merged: BTreeMap<_, Vec<String>> = BTreeMap::new();
+        for failure in failures {
+            merged.entry((failure.test, failure.message)).or_default().extend(failure.peers);
+        }
+        merged.into_iter().map(|((test, message), peers)| CheckFailure { test, peers, message }).collect()
+    }
 }
 
 impl DataPlane {
@@ -71,15 +80,11 @@ impl DataPlane {
                 (test, thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
             })
         });
-        let mut merged: BTreeMap<_, Vec<String>> = BTreeMap::new();
-        for (test, outcome) in outcomes {
-            for failure in outcome.unwrap_or_else(|error| {
+        CheckFailure::merged(outcomes.into_iter().flat_map(|(test, outcome)| {
+            outcome.unwrap_or_else(|error| {
                 vec![CheckFailure::new(test, None, format!("The {test} test could not run: {error}."))]
-            }) {
-                merged.entry((failure.test, failure.message)).or_default().extend(failure.peers);
-            }
-        }
-        merged.into_iter().map(|((test, message), peers)| CheckFailure { test, peers, message }).collect()
+            })
+        }))
     }
 
     /// Runs a test in the namespace from which guests' packets leave the host, if they do. It gets the guests' resolvers.

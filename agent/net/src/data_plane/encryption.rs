@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use super::DataPlane;
 use super::check::tunnel::{TestTunnel, inner_address, ping};
 use super::check::{CheckFailure, IsOver};
-use crate::encryption::{PORTS, overhead, port, probe_port};
+use crate::encryption::{EncryptionError, PORTS, overhead, port, probe_port};
 use crate::error::{Error, ErrorContext as _};
 use crate::host::tunnel_order::{CLEAR_TEXT, KeyGeneration, TunnelOrder, TunnelPeer};
 use crate::kernel::links::VXLAN_PORT;
@@ -20,21 +20,23 @@ const PROBE: TestTunnel = TestTunnel { name: "probe", vni: 4094 };
 impl DataPlane {
     /// Returns the generation with which this host sends. After it has changed to or from clear text, all networks must be applied again.
     pub fn active_generation(&self) -> KeyGeneration {
-        self.policy.get().tunnels.as_ref().map_or(CLEAR_TEXT, |order| order.active)
+        self.policy.get().tunnels.as_ref().map_or(CLEAR_TEXT, |order| order.stage.active)
     }
 
-    /// Puts an order in force, with this host's private keys in Base64. The inner result is an error if the host cannot
-    /// encrypt; it then sends nothing that it should encrypt.
+    /// Puts an order in force, with this host's private keys in Base64.
     ///
     /// # Errors
-    /// When the kernel rejects the rules.
+    /// When the kernel rejects the rules, or the host cannot encrypt.
     pub fn encrypt_tunnels(
         &self,
         order: &TunnelOrder,
         keys: &BTreeMap<KeyGeneration, String>,
-    ) -> Result<Result<(), Error>, Error> {
-        let devices = self.encryption.apply(order, keys)?;
-        match order.probed() {
+    ) -> Result<(), EncryptionError> {
+        let outcome = self.encryption.apply(order, keys);
+        if let Err(EncryptionError::Rules(_)) = outcome {
+            return outcome;
+        }
+        match order.stage.probed() {
             Some(generation) => {
                 let hosts = order.peers.iter().map(|peer| peer.address).filter(|peer| self.is_peer(*peer));
                 self.open_test_tunnel(
@@ -46,7 +48,7 @@ impl DataPlane {
             }
             None => self.close_test_tunnel(PROBE)?,
         }
-        Ok(devices)
+        outcome
     }
 
     /// Sends full-size packets to the peers that are not in `reached`, until they have answered or `is_over` holds. Adds those
@@ -60,7 +62,7 @@ impl DataPlane {
         reached: &mut BTreeSet<TunnelPeer>,
         is_over: IsOver<'_>,
     ) -> Result<Vec<CheckFailure>, Error> {
-        let Some(generation) = order.probed() else { return Ok(Vec::new()) };
+        let Some(generation) = order.stage.probed() else { return Ok(Vec::new()) };
         let (local, mtu) = (self.host.tunnel_address, order.underlay_mtu);
         // Hosts with different IP versions have no tunnel in clear text either.
         let peers = order.peers_of(local, generation).filter(|peer| self.is_peer(peer.address));
@@ -69,7 +71,7 @@ impl DataPlane {
         let largest = in_namespace(&self.test_namespace(PROBE).path(), || {
             ping(local, &hosts, mtu, is_over).with_action(|| "probe the encrypted tunnels".to_owned())
         })?;
-        let mut failures: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut failures = Vec::new();
         for peer in peers {
             let message = match (largest.get(&inner_address(peer.address)), generation) {
                 (Some(size), _) if *size >= mtu => {
@@ -91,11 +93,8 @@ impl DataPlane {
                     mtu + overhead(local)
                 ),
             };
-            failures.entry(message).or_default().push(peer.name.clone());
+            failures.push(CheckFailure { test: "tunnel", peers: vec![peer.name.clone()], message });
         }
-        Ok(failures
-            .into_iter()
-            .map(|(message, peers)| CheckFailure { test: "tunnel", peers, message })
-            .collect())
+        Ok(CheckFailure::merged(failures))
     }
 }

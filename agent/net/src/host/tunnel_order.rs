@@ -11,9 +11,9 @@ pub type KeyGeneration = u32;
 /// The generation that stands for no encryption.
 pub const CLEAR_TEXT: KeyGeneration = 0;
 
-/// The generations whose packets a host accepts, and its peers.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TunnelOrder {
+/// The generations whose packets a host accepts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TunnelStage {
     /// A number that grows with every change of the generations.
     pub step: u64,
     /// The generation with which this host sends.
@@ -22,6 +22,14 @@ pub struct TunnelOrder {
     pub next: Option<KeyGeneration>,
     /// The generation with which other hosts may still send.
     pub previous: Option<KeyGeneration>,
+}
+
+/// A stage, with the peers for which a host puts it in force.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TunnelOrder {
+    /// The stage.
+    #[serde(flatten)]
+    pub stage: TunnelStage,
     /// The id to report once the next generation has reached all peers; 0 for none.
     pub probe: u64,
     /// The MTU of the network between the hosts.
@@ -37,29 +45,31 @@ pub struct TunnelPeer {
     pub name: String,
     /// The host's tunnel endpoint.
     pub address: IpAddr,
-    /// Its public keys, which must be valid Base64.
+    /// The host's public keys, which must be valid Base64.
     pub keys: BTreeMap<KeyGeneration, String>,
 }
 
-impl TunnelOrder {
-    fn generations(&self) -> impl Iterator<Item = KeyGeneration> {
+impl TunnelStage {
+    fn generations(self) -> impl Iterator<Item = KeyGeneration> {
         [self.previous, Some(self.active), self.next].into_iter().flatten()
     }
 
     /// Returns the generations for which this host needs a key.
-    pub fn generations_with_keys(&self) -> impl Iterator<Item = KeyGeneration> {
+    pub fn generations_with_keys(self) -> impl Iterator<Item = KeyGeneration> {
         self.generations().filter(|generation| *generation != CLEAR_TEXT)
     }
 
-    pub(crate) fn accepts_clear_text(&self) -> bool {
+    pub(crate) fn accepts_clear_text(self) -> bool {
         self.generations().any(|generation| generation == CLEAR_TEXT)
     }
 
     /// Returns the generation whose paths this host tests, unless the tunnels stay in clear text.
-    pub fn probed(&self) -> Option<KeyGeneration> {
+    pub fn probed(self) -> Option<KeyGeneration> {
         self.next.or((self.active != CLEAR_TEXT).then_some(self.active))
     }
+}
 
+impl TunnelOrder {
     /// Returns the other hosts that can exchange packets of a generation with the one at `local`.
     pub(crate) fn peers_of(
         &self,

@@ -83,6 +83,11 @@ pub(crate) fn in_namespace<T: Send>(
     })
 }
 
+/// Runs `ip` with `input` on stdin and returns its stdout.
+pub(crate) fn ip(arguments: &[&str], input: &str) -> io::Result<String> {
+    Ok(String::from_utf8_lossy(&run(Command::new("ip").args(arguments), input)?).into_owned())
+}
+
 /// Runs a program with `input` on stdin and returns its stdout. On failure, the error contains its stderr.
 pub(crate) fn run(command: &mut Command, input: &str) -> io::Result<Vec<u8>> {
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;

@@ -48,6 +48,21 @@ impl InstalledRulesets {
         notes::write(&self.path(name), rules)
     }
 
+    /// Reinstalls the recorded ruleset `name` in the calling thread's namespace if another program has removed `set` of its `table`.
+    pub(crate) fn restore(&self, name: &str, table: &str, set: &str) -> Result<(), Error> {
+        match self.read(name) {
+            Some(rules) if elements(table, set).is_err() => {
+                tracing::warn!(
+                    table,
+                    "the rules that protect tunnels were removed from this host; restoring them"
+                );
+                // The note stays, so that a failed attempt is repeated.
+                nft(&rules.full_script()).with_action(|| format!("restore the rules of {name}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Removes a table from the calling thread's namespace, whose note is `name`.
     pub(crate) fn clear(&self, name: &str, table: &str) -> Result<(), Error> {
         nft(&format!("add table {table}\ndelete table {table}\n"))

@@ -6,7 +6,7 @@ use std::net::{IpAddr, TcpListener, TcpStream, UdpSocket};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use rempart_net::{DataPlane, Peers, TunnelOrder, TunnelPeer};
+use rempart_net::{DataPlane, Peers, TunnelOrder, TunnelPeer, TunnelStage};
 use socket2::{Domain, SockFilter, Socket, Type};
 
 use crate::lab::{
@@ -68,9 +68,7 @@ impl Site {
 
     fn order(&self, previous: Option<u32>, active: u32, next: Option<u32>) -> TunnelOrder {
         TunnelOrder {
-            previous,
-            active,
-            next,
+            stage: TunnelStage { step: 0, previous, active, next },
             underlay_mtu: 1570,
             peers: self.peers.clone(),
             ..TunnelOrder::default()
@@ -79,11 +77,12 @@ impl Site {
 
     fn apply(&self, host: usize, order: &TunnelOrder) {
         let keys = order
+            .stage
             .generations_with_keys()
             .map(|generation| (generation, self.keys[host][&generation].clone()));
         self.hosts[host]
             .set_policy(rempart_net::HostPolicy { tunnels: Some(order.clone()), ..Default::default() });
-        self.hosts[host].encrypt_tunnels(order, &keys.collect()).unwrap().unwrap();
+        self.hosts[host].encrypt_tunnels(order, &keys.collect()).unwrap();
     }
 
     /// Returns the faults that the first host's probes find.

@@ -2,22 +2,18 @@
 
 use std::io;
 use std::net::{IpAddr, UdpSocket};
-use std::process::Command;
 
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE};
 
 use super::{CheckFailure, IsOver, probe, udp_socket};
-use crate::kernel::namespace::run;
+use crate::kernel::namespace::ip;
 
 const DISCARD_PORT: u16 = 9;
 
-fn ip(arguments: &[&str]) -> io::Result<String> {
-    Ok(String::from_utf8_lossy(&run(Command::new("ip").args(arguments), "")?).into_owned())
-}
-
 /// Tests that each default gateway answers ARP or neighbour discovery. Many routers ignore pings.
 pub(super) fn check_gateways(is_over: IsOver<'_>) -> io::Result<Vec<CheckFailure>> {
-    let list = |version: &str| ip(&[version, "route", "show", "default", "table", "all", "type", "unicast"]);
+    let list =
+        |version: &str| ip(&[version, "route", "show", "default", "table", "all", "type", "unicast"], "");
     let routes = list("-4")? + &list("-6")?;
     if routes.is_empty() {
         let message = "Guests have no default route. Add one on the host, or set provider-gateways for a provider interface.";
@@ -45,18 +41,11 @@ fn is_reachable(gateway: IpAddr, device: &str) -> io::Result<bool> {
     let socket = udp_socket(gateway)?;
     socket.bind_device(Some(device.as_bytes()))?;
     let _ = UdpSocket::from(socket).send_to(&[], (gateway, DISCARD_PORT));
-    let entry = ip(&[
-        "neighbour",
-        "show",
-        &gateway.to_string(),
-        "dev",
-        device,
-        "nud",
-        "reachable",
-        "nud",
-        "permanent",
-    ])?;
-    Ok(!entry.is_empty() || ip(&["link", "show", "dev", device])?.contains("NOARP"))
+    let entry = ip(
+        &["neighbour", "show", &gateway.to_string(), "dev", device, "nud", "reachable", "nud", "permanent"],
+        "",
+    )?;
+    Ok(!entry.is_empty() || ip(&["link", "show", "dev", device], "")?.contains("NOARP"))
 }
 
 /// Tests that the resolver that guests use for each IP version answers a recursive query for the root zone.
