@@ -69,10 +69,13 @@ struct PoolCheck {
 
 impl CephPools {
     /// Saves the key to which `rempart-agent ceph setup` encrypts the spare keys of new disks. Blocks.
+    ///
+    /// A controller of 0.5.0 sends an empty one.
     pub fn save_recovery_recipient(&self, recipient: &str) {
         let Some(data_dir) = self.directory.parent() else { return };
         let path = data_dir.join(rempart_ceph::RECOVERY_RECIPIENT_FILE);
-        if std::fs::read_to_string(&path).unwrap_or_default() != recipient
+        if !recipient.is_empty()
+            && std::fs::read_to_string(&path).unwrap_or_default() != recipient
             && let Err(error) = crate::durable::replace(&path, recipient.as_bytes())
         {
             tracing::warn!(%error, path = %path.display(), "cannot save the public half of the recovery key");
@@ -320,6 +323,14 @@ fn report(id: Uuid, own: &BTreeSet<IpAddr>, status: PoolStatus, is_encrypted: bo
         ceph: Some(wire::CephHealth { state: state.into(), checks, is_encrypted }),
         ..wire::Pool::default()
     }
+}
+
+#[test]
+fn empty_recovery_recipient_keeps_the_saved_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let pools = CephPools::new(dir.path().join("pools"), String::new(), String::new());
+    ["age1", ""].iter().for_each(|recipient| pools.save_recovery_recipient(recipient));
+    assert_eq!(std::fs::read(dir.path().join(rempart_ceph::RECOVERY_RECIPIENT_FILE)).unwrap(), b"age1");
 }
 
 /// The last known metadata of volumes in Ceph. Cheap to clone.
