@@ -17,16 +17,17 @@ pub(super) fn paths(status: &Installation, tunnels: &TunnelStatus, language: Lan
         );
     }
     // The hosts of one storage pool are listed apart while their reports differ.
-    let (mut ceph, mut directories) = (BTreeMap::new(), BTreeMap::new());
+    let (mut ceph, mut directories) = (BTreeSet::new(), BTreeMap::new());
     for status in status.pools.iter().filter(|status| status.pool.id.is_some()) {
         match &status.pool.ceph {
-            Some(health) => *ceph.entry(&status.pool.name).or_insert(false) |= health.is_encrypted,
+            Some(health) if health.is_encrypted => {}
+            Some(_) => _ = ceph.insert(&status.pool.name),
             None => {
                 *directories.entry((&status.pool.name, status.pool.id)).or_insert(0) += status.hosts.len()
             }
         }
     }
-    for (name, _) in ceph.into_iter().filter(|(_, is_encrypted)| !is_encrypted) {
+    for name in ceph {
         paths.push(match language {
             Language::English => {
                 format!("objects and unencrypted volumes in the Ceph cluster of storage pool {name}")

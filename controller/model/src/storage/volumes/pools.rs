@@ -3,7 +3,7 @@
 //! Like any volume, a pooled volume is bound to one host at a time. It moves to another host with access to the same pool only while
 //! no instance uses it and its host has no pending work for it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::Kind;
 use rempart_api::fleet::{HostPool, PoolStatus, VolumePool};
@@ -75,6 +75,7 @@ impl State {
     /// All pools, by name.
     pub fn pools(&self) -> Vec<PoolStatus> {
         let mut all = BTreeMap::new();
+        let mut encrypted = BTreeSet::new();
         for host in self.of_kind(Kind::Host) {
             let Detail::Host(detail) = &host.detail else { continue };
             for pool in detail.report.pools.iter().filter(|_| detail.reachable) {
@@ -86,11 +87,14 @@ impl State {
                 let health = pool.ceph.as_ref().map(|health| (health.state, &health.checks));
                 let status = all.entry((&pool.name, pool.id, &pool.trouble, health)).or_insert_with(new);
                 status.hosts.push(host.urn.name().to_owned());
-                // Not every host may ask Ceph about its encryption.
-                if let (Some(known), Some(own)) = (&mut status.pool.ceph, &pool.ceph) {
-                    known.is_encrypted |= own.is_encrypted;
+                if pool.ceph.as_ref().is_some_and(|health| health.is_encrypted) {
+                    encrypted.insert(pool.id);
                 }
             }
+        }
+        // Not every host may ask Ceph about its encryption.
+        for PoolStatus { pool, .. } in all.values_mut() {
+            pool.ceph.iter_mut().for_each(|health| health.is_encrypted = encrypted.contains(&pool.id));
         }
         all.into_values().collect()
     }
