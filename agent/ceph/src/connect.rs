@@ -123,6 +123,7 @@ pub(crate) fn connect_with(
             Ok(old) if monitors::listed_in(&old).is_some() => monitors::replace_in(&old, &map.addresses()),
             _ => client_config(&record, &map.addresses(), &directory),
         };
+        let config = secure_mode::with_client_mode(&config);
         if directory.exists() {
             write_credentials(&directory, &record, &key)?;
             return files::replace(&directory.join(CONFIG_FILE), &config, 0o600);
@@ -260,7 +261,6 @@ fn authorise(
     let Some(AuthEntry { key, .. }) = entry else {
         refuse!("Ceph returned no key for {entity}; check it with: ceph auth get {entity}");
     };
-    secure_mode::require_of_user(admin, &entity)?;
     Ok(CephxKey { entity, secret: key })
 }
 

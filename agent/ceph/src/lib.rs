@@ -14,6 +14,7 @@ mod images;
 mod keyring;
 mod maintenance;
 mod monitors;
+mod osd_map;
 mod pool;
 mod revocation;
 mod secure_mode;

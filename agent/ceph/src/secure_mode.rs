@@ -5,17 +5,18 @@
 //!
 //! Invariants: a mode that an administrator has set is never changed; only a cluster that `setup` has built is switched.
 
-use std::collections::BTreeMap;
-
 use serde::Deserialize;
 
+use crate::osd_map::{Osd, OsdMap};
 use crate::tool::ClusterAccess;
-use crate::{CephError, CephPool, setup};
+use crate::{CephError, CephPool, monitors, setup};
 
 /// The modes that OSDs accept from each other and from clients.
 const OSD_MODES: [&str; 2] = ["ms_cluster_mode", "ms_service_mode"];
 const OTHER_MODES: [&str; 4] =
     ["ms_client_mode", "ms_mon_cluster_mode", "ms_mon_service_mode", "ms_mon_client_mode"];
+/// The option with which a host's own clients encrypt in any cluster that allows it. An OSD follows its client's order of preference.
+const CLIENT_MODE: &str = "ms_client_mode = secure crc";
 /// The entry of the monitors' store that has the epoch of the OSD map at which the modes were set.
 const SINCE: &str = "rempart/secure-since";
 /// The monitor capability with which a host reads the modes.
@@ -30,25 +31,6 @@ pub enum CephTraffic {
     Switching,
     /// The OSDs accept clear text, or this host may not ask.
     Clear,
-}
-
-/// The output of `ceph osd dump`.
-#[derive(Deserialize)]
-struct OsdMap {
-    epoch: u64,
-    flags: String,
-    crush_node_flags: BTreeMap<String, serde_json::Value>,
-    osds: Vec<Osd>,
-}
-
-#[derive(Deserialize)]
-struct Osd {
-    osd: u32,
-    up: u8,
-    r#in: u8,
-    /// The epoch at which it last connected.
-    up_from: u64,
-    state: Vec<String>,
 }
 
 /// The output of `ceph status`.
@@ -68,16 +50,12 @@ struct GroupState {
     state_name: String,
 }
 
-/// Sets options for `section` of the monitors' configuration to `secure`, unless they have a value there.
-fn set_secure(admin: &ClusterAccess, section: &str, options: &[&str]) -> Result<(), CephError> {
-    let lines: Vec<String> = options.iter().map(|option| format!("{option} = secure\n")).collect();
-    let config = format!("[{section}]\n{}", lines.concat());
-    admin.call("ceph", &["config", "assimilate-conf", "-i", "-"]).input(config).run().map(drop)
-}
-
-/// Makes a user's clients, including the QEMU of guests, insist on encryption, unless the OSDs already do.
-pub(crate) fn require_of_user(admin: &ClusterAccess, entity: &str) -> Result<(), CephError> {
-    if refuses_clear_text(admin)? { Ok(()) } else { set_secure(admin, entity, &["ms_client_mode"]) }
+/// Returns a connection's `ceph.conf` with [`CLIENT_MODE`], unless its operator has set another mode.
+pub(crate) fn with_client_mode(config: &str) -> String {
+    if monitors::option(config, "ms_client_mode").is_some() {
+        return config.to_owned();
+    }
+    config.replacen("[client]\n", &format!("[client]\n{CLIENT_MODE}\n"), 1)
 }
 
 /// Makes all new connections of the cluster encrypted, once. Returns the epoch of the OSD map at which that happened.
@@ -87,21 +65,21 @@ pub(crate) fn require(admin: &ClusterAccess) -> Result<u64, CephError> {
         Err(error) if error.is_not_found() => {}
         Err(error) => return Err(error),
     }
-    set_secure(admin, "global", &[&OSD_MODES[..], &OTHER_MODES].concat())?;
+    // This sets only the options that have no value yet.
+    let lines =
+        Vec::from_iter(OSD_MODES.iter().chain(&OTHER_MODES).map(|option| format!("{option} = secure\n")));
+    let config = format!("[global]\n{}", lines.concat());
+    admin.call("ceph", &["config", "assimilate-conf", "-i", "-"]).input(config).run()?;
     let OsdMap { epoch, .. } = admin.query(&["osd", "dump"])?;
     admin.ceph(&["config-key", "set", SINCE, &epoch.to_string()])?;
     Ok(epoch)
 }
 
 fn refuses_clear_text(access: &ClusterAccess) -> Result<bool, CephError> {
-    for option in OSD_MODES {
-        match access.ceph(&["config", "get", "osd", option]) {
-            Ok(modes) if modes.trim() == "secure" => {}
-            Err(error) if !error.has_errno(rustix::io::Errno::ACCESS) => return Err(error),
-            _ => return Ok(false),
-        }
-    }
-    Ok(true)
+    let queries = OSD_MODES.map(|option| format!("config get osd {option}\n")).concat();
+    // A query that this host may not make has no answer.
+    let answers = access.call("ceph", &[]).input(queries).run()?;
+    Ok(answers.split_whitespace().eq(OSD_MODES.map(|_| "secure")))
 }
 
 impl OsdMap {

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use crate::error::refuse;
 use crate::monitors::{self, MonitorMap};
 use crate::pool::storage_pool_id;
-use crate::{CephError, CephPool, blocklist, files, tool};
+use crate::{CephError, CephPool, blocklist, files, secure_mode, tool};
 
 /// The deadlines of successive attempts. An election of the monitors must not look like an outage.
 const TIMEOUTS_S: [u64; 3] = [15, 30, 60];
@@ -149,7 +149,7 @@ impl CephPool {
                 self.config_file().display()
             );
         }
-        self.refresh_monitors(&map)?;
+        self.refresh_config(&map)?;
         let bytes = usage.pools.iter().find(|usage| usage.id == pool.poolnum).map(|usage| usage.stats);
         let bytes = bytes.unwrap_or_default();
         let settings =
@@ -168,13 +168,15 @@ impl CephPool {
         })
     }
 
-    fn refresh_monitors(&self, map: &MonitorMap) -> Result<(), CephError> {
+    fn refresh_config(&self, map: &MonitorMap) -> Result<(), CephError> {
         let (path, current) = (self.config_file(), map.addresses());
         let config = files::read(&path)?;
-        if current.is_empty() || monitors::listed_in(&config).is_some_and(|listed| listed == current) {
-            return Ok(());
+        // A connection of 0.5.0 has no mode.
+        let mut refreshed = secure_mode::with_client_mode(&config);
+        if !current.is_empty() {
+            refreshed = monitors::replace_in(&refreshed, &current);
         }
-        files::replace(&path, &monitors::replace_in(&config, &current), 0o600)
+        if refreshed == config { Ok(()) } else { files::replace(&path, &refreshed, 0o600) }
     }
 }
 

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use base64::Engine as _;
-use rempart_ceph::{CephError, CephPool, ConnectArguments, Health, connect};
+use rempart_ceph::{CephError, CephPool, CephTraffic, ConnectArguments, Health, connect};
 use rempart_lab::{Ceph, CephRelease};
 use rustix::process::Signal;
 
@@ -73,6 +73,7 @@ fn hosts_connect_to_pools_and_use_them() {
     status_reports_capacity_and_refreshes_monitors(&cluster, &pool);
     rbd_errors_are_classified(&pool);
     qemu_reaches_the_pool(&pool);
+    traffic_is_encrypted_once_osds_refuse_clear_text(&cluster, &pool);
     revoked_host_loses_its_access(&cluster, &pool);
     successor_of_a_name_gets_another_key(&cluster);
     let second = second_pool_extends_the_user(&cluster, &pool);
@@ -143,7 +144,9 @@ fn successor_of_a_name_gets_another_key(cluster: &TestCluster) {
 fn status_reports_capacity_and_refreshes_monitors(cluster: &TestCluster, pool: &CephPool) {
     let config = fs::read_to_string(pool.config_file()).expect("text");
     let removed_monitor = format!("mon_host = {}:3301,", pool.monitors[0].ip());
-    fs::write(pool.config_file(), config.replace("mon_host = ", &removed_monitor)).expect("written");
+    let of_last_release = config.replace("ms_client_mode = secure crc\n", "");
+    assert_ne!(of_last_release, config);
+    fs::write(pool.config_file(), of_last_release.replace("mon_host = ", &removed_monitor)).expect("written");
     assert_eq!(CephPool::load(&cluster.path("host-1/pools/fast")).expect("loaded").monitors.len(), 2);
 
     let status = pool.status().expect("a status");
@@ -182,9 +185,27 @@ fn qemu_reaches_the_pool(pool: &CephPool) {
     fs::write(&key, pool.key().expect("a key")).expect("written");
     let secret = format!("secret,id=key,file={}", key.path().display());
     let (host, port) = (pool.monitors[0].ip(), pool.monitors[0].port());
-    let with_address =
-        format!("{image},conf=/dev/null,key-secret=key,server.0.host={host},server.0.port={port}");
-    succeed(Command::new("qemu-img").args(["info", "--object", &secret, "--image-opts", &with_address]));
+    let is_encrypted = |config: &str| {
+        let options =
+            format!("{image},conf={config},key-secret=key,server.0.host={host},server.0.port={port}");
+        let mut command = Command::new("qemu-img");
+        command.args(["info", "--object", &secret, "--image-opts", &options]);
+        let output = command.env("CEPH_ARGS", "--debug-ms=1 --log-to-stderr").output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let log = String::from_utf8(output.stderr).unwrap();
+        log.lines().find(|line| line.contains("ready entity=osd")).unwrap().contains(" secure ")
+    };
+    let packaged = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/qemu/rempart-ceph.conf");
+    assert_eq!(["/dev/null", packaged].map(is_encrypted), [false, true]);
+}
+
+fn traffic_is_encrypted_once_osds_refuse_clear_text(cluster: &TestCluster, pool: &CephPool) {
+    for option in ["ms_cluster_mode", "ms_service_mode"] {
+        assert_eq!(pool.secure_traffic("host-1").unwrap(), CephTraffic::Clear);
+        cluster.ceph(&["config", "set", "osd", option, "secure"]);
+    }
+    assert_eq!(pool.secure_traffic("host-1").unwrap(), CephTraffic::Encrypted);
+    cluster.ceph(&["config", "rm", "osd", "ms_service_mode"]);
 }
 
 fn second_pool_extends_the_user(cluster: &TestCluster, first: &CephPool) -> CephPool {

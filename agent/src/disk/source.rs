@@ -3,7 +3,7 @@
 use rempart_ceph::CephPool;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
 /// The prefix of the names of volumes' RBD images.
@@ -18,6 +18,9 @@ pub enum DiskSource {
     Rbd(RbdAccess),
 }
 
+/// The agent's packaged file that makes QEMU encrypt its traffic to Ceph. AppArmor lets QEMU read only a few directories.
+pub const QEMU_CEPH_CONFIG: &str = "/usr/share/qemu/rempart-ceph.conf";
+
 /// This host's access to a pool of RBD images.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RbdAccess {
@@ -29,6 +32,9 @@ pub struct RbdAccess {
     pub user: String,
     /// The cluster's monitors.
     pub monitors: Vec<SocketAddr>,
+    /// Whether the host has [`QEMU_CEPH_CONFIG`]. The destination of a migration may run 0.5.0.
+    #[serde(default)]
+    pub has_config: bool,
 }
 
 impl From<&CephPool> for RbdAccess {
@@ -38,6 +44,7 @@ impl From<&CephPool> for RbdAccess {
             pool: pool.pool.clone(),
             user: pool.user.clone(),
             monitors: pool.monitors.clone(),
+            has_config: Path::new(QEMU_CEPH_CONFIG).exists(),
         }
     }
 }

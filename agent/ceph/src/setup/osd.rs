@@ -10,7 +10,6 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde::Deserialize;
 use serde_json::json;
 use uuid::Uuid;
 
@@ -20,6 +19,7 @@ use super::server::{CONFIG, OSDS_DIR, give_to_ceph};
 use super::{await_daemon, report, systemd};
 use crate::error::refuse;
 use crate::keyring::CephxKey;
+use crate::osd_map::{Osd, OsdMap};
 use crate::tool::{ClusterAccess, ToolCall};
 use crate::{CephError, files};
 
@@ -35,19 +35,6 @@ pub(super) struct LocalOsd {
     pub(super) is_complete: bool,
 }
 
-/// The output of `ceph osd dump`.
-#[derive(Deserialize)]
-struct OsdMap {
-    osds: Vec<OsdState>,
-}
-
-#[derive(Deserialize)]
-struct OsdState {
-    osd: u32,
-    uuid: Uuid,
-    up: u8,
-}
-
 pub(super) fn list_local() -> Result<Vec<LocalOsd>, CephError> {
     let describe = |directory: PathBuf| {
         let staged = directory.file_name()?.to_str()?.strip_prefix("new-").map(str::to_owned);
@@ -58,14 +45,14 @@ pub(super) fn list_local() -> Result<Vec<LocalOsd>, CephError> {
     Ok(files::list(Path::new(OSDS_DIR))?.into_iter().filter_map(describe).collect())
 }
 
-fn find(admin: &ClusterAccess, uuid: Uuid) -> Result<Option<OsdState>, CephError> {
-    let OsdMap { osds } = admin.query(&["osd", "dump"])?;
+fn find(admin: &ClusterAccess, uuid: Uuid) -> Result<Option<Osd>, CephError> {
+    let OsdMap { osds, .. } = admin.query(&["osd", "dump"])?;
     Ok(osds.into_iter().find(|osd| osd.uuid == uuid))
 }
 
 /// Returns the names of the cluster's OSDs whose disks are not encrypted.
 pub(super) fn list_unencrypted(admin: &ClusterAccess) -> Result<Vec<String>, CephError> {
-    let OsdMap { osds } = admin.query(&["osd", "dump"])?;
+    let OsdMap { osds, .. } = admin.query(&["osd", "dump"])?;
     let entries: Vec<String> = admin.query(&["config-key", "ls"])?;
     let unencrypted = osds.iter().filter(|osd| !encryption::is_encrypted(osd.uuid, &entries));
     Ok(unencrypted.map(|osd| format!("osd.{}", osd.osd)).collect())
@@ -85,7 +72,7 @@ pub(super) fn add_all(
             Some(osd) if !disk.is_new() => osd.uuid,
             _ => create(admin, disk, encryption)?,
         };
-        let Some(OsdState { osd: id, .. }) = find(admin, uuid)? else {
+        let Some(Osd { osd: id, .. }) = find(admin, uuid)? else {
             refuse!(
                 "OSD {uuid} was removed from the cluster; to reuse its disk, erase it (docs/operating/ceph.md#encrypt-an-existing-disk)"
             );
@@ -137,7 +124,7 @@ fn discard_interrupted(admin: &ClusterAccess, disk: &Disk) -> Result<(), CephErr
             continue;
         }
         // This refuses an OSD that has ever started.
-        if let Some(OsdState { osd: id, .. }) = find(admin, osd.uuid)? {
+        if let Some(Osd { osd: id, .. }) = find(admin, osd.uuid)? {
             admin.ceph(&["osd", "purge-new", &id.to_string(), "--yes-i-really-mean-it"])?;
         }
         encryption::lock(osd.uuid)?;

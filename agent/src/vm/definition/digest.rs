@@ -51,9 +51,11 @@ impl Guest {
             match source {
                 // The path contains the volume's uid.
                 DiskSource::File(path) => fields.path(path),
-                DiskSource::Rbd(RbdAccess { pool_id, pool, user, monitors }) => {
+                DiskSource::Rbd(RbdAccess { pool_id, pool, user, monitors, has_config }) => {
                     let monitors: Vec<_> = monitors.iter().map(ToString::to_string).collect();
-                    fields.text(&format!("rbd {volume} {pool_id} {pool} {user} {}", monitors.join(",")))
+                    let config = if *has_config { " config" } else { "" };
+                    fields
+                        .text(&format!("rbd {volume} {pool_id} {pool} {user} {}{config}", monitors.join(",")))
                 }
             };
             fields.number((*slot).into()).text(serial);

@@ -6,7 +6,7 @@ use super::{
     DISK_SERIAL_MAX_BYTES, DefinitionError, SEED_SERIAL, SLOTS, print, target_name, writable, writable_path,
 };
 use crate::desired::MAX_CD_DRIVES;
-use crate::disk::source::{DiskSource, RbdAccess, rbd_image_name};
+use crate::disk::source::{DiskSource, QEMU_CEPH_CONFIG, RbdAccess, rbd_image_name};
 use crate::vm::GuestDisk;
 use serde::Serialize;
 use std::net::IpAddr;
@@ -229,7 +229,7 @@ pub(super) fn source(disk: &GuestDisk) -> Result<Source<'_>, DefinitionError> {
         DiskSource::File(path) => {
             Source { file: Some(writable_path("disk path", path)?), encryption, ..Source::default() }
         }
-        DiskSource::Rbd(RbdAccess { pool_id, pool, user, monitors }) => Source {
+        DiskSource::Rbd(RbdAccess { pool_id, pool, user, monitors, has_config }) => Source {
             file: None,
             protocol: Some("rbd"),
             name: Some(format!("{}/{}", writable("Ceph pool", pool)?, rbd_image_name(disk.volume))),
@@ -238,7 +238,7 @@ pub(super) fn source(disk: &GuestDisk) -> Result<Source<'_>, DefinitionError> {
                 .map(|monitor| Monitor { address: monitor.ip(), port: monitor.port() })
                 .collect(),
             // The host's /etc/ceph/ceph.conf may belong to another cluster.
-            config: Some(CephConfig { file: "/dev/null" }),
+            config: Some(CephConfig { file: if *has_config { QEMU_CEPH_CONFIG } else { "/dev/null" } }),
             auth: Some(Auth {
                 user: writable("Ceph user", user)?,
                 secret: SecretReference { kind: "ceph", uuid: *pool_id },

@@ -88,7 +88,13 @@ fn file_disk(path: &str, slot: u32) -> GuestDisk {
 
 pub(super) fn rbd_source(user: &str) -> DiskSource {
     let monitors = ["192.0.2.1:3300", "[2001:db8::1]:3300"].map(|address| address.parse().unwrap()).into();
-    DiskSource::Rbd(RbdAccess { pool_id: Uuid::max(), pool: "rbd".into(), user: user.into(), monitors })
+    DiskSource::Rbd(RbdAccess {
+        pool_id: Uuid::max(),
+        pool: "rbd".into(),
+        user: user.into(),
+        monitors,
+        has_config: false,
+    })
 }
 
 pub(super) fn guest(firmware: Firmware) -> Guest {
