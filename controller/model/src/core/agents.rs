@@ -44,12 +44,10 @@ pub enum AgentFeature {
     ProviderNetworks,
     /// Uploads that stream into a volume, and their verification.
     VolumeUploads,
-    /// Tunnels over WireGuard.
-    EncryptedTunnels,
 }
 
 impl AgentFeature {
-    const ALL: [AgentFeature; 17] = [
+    const ALL: [AgentFeature; 16] = [
         Self::CustomRoutes,
         Self::LoadBalancers,
         Self::ModelEndpoints,
@@ -66,7 +64,6 @@ impl AgentFeature {
         Self::SmbiosUuids,
         Self::ProviderNetworks,
         Self::VolumeUploads,
-        Self::EncryptedTunnels,
     ];
 
     /// Returns the first release whose agents have the feature.
@@ -88,7 +85,6 @@ impl AgentFeature {
             | Self::SmbiosUuids
             | Self::ProviderNetworks
             | Self::VolumeUploads => Release::new(0, 5),
-            Self::EncryptedTunnels => Release::new(0, 6),
         }
     }
 
@@ -115,7 +111,6 @@ impl AgentFeature {
             Self::SmbiosUuids => message!("agent.feature-smbios-uuids", "imported SMBIOS UUIDs"),
             Self::ProviderNetworks => message!("agent.feature-provider-networks", "provider networks"),
             Self::VolumeUploads => message!("agent.feature-volume-uploads", "uploads into volumes"),
-            Self::EncryptedTunnels => message!("agent.feature-encrypted-tunnels", "encrypted tunnels"),
         }
     }
 
@@ -138,8 +133,7 @@ impl AgentFeature {
             | Self::NetworkSurvey
             | Self::Preflight
             | Self::AcmeChallenges
-            | Self::ChangeTracking
-            | Self::EncryptedTunnels => false,
+            | Self::ChangeTracking => false,
         }
     }
 }

@@ -16,7 +16,6 @@ use rempart_api::release::Release;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::check::failures_among;
-use crate::core::agents::AgentFeature;
 use crate::core::command::network::HostUplink;
 use crate::core::command::tunnels::{CLEAR_TEXT, KeyGeneration, TunnelReport, TunnelStage, TunnelState};
 use crate::core::object::HostDetail;
@@ -164,10 +163,11 @@ impl State {
     }
 
     /// Returns whether an agent of this release would send in clear text, to hosts that drop that.
+    ///
+    /// This is no `AgentFeature`: those concern single instances, and never keep a host out.
     pub fn is_too_old_for_tunnels(&self, agent_version: &str) -> bool {
         self.core.network.tunnels.stage.active != CLEAR_TEXT
-            && Release::parse(agent_version)
-                .is_some_and(|release| release < AgentFeature::EncryptedTunnels.release())
+            && Release::parse(agent_version).is_some_and(|release| release < Release::new(0, 6))
     }
 
     pub(crate) fn tunnel_status(&self) -> TunnelStatus {
