@@ -190,10 +190,10 @@ fn qemu_reaches_the_pool(pool: &CephPool) {
             format!("{image},conf={config},key-secret=key,server.0.host={host},server.0.port={port}");
         let mut command = Command::new("qemu-img");
         command.args(["info", "--object", &secret, "--image-opts", &options]);
-        let output = command.env("CEPH_ARGS", "--debug-ms=1 --log-to-stderr").output().unwrap();
+        let output = command.env("CEPH_ARGS", "--debug-ms=1 --log-to-stderr").output().expect("it works");
         assert!(output.status.success(), "{output:?}");
-        let log = String::from_utf8(output.stderr).unwrap();
-        log.lines().find(|line| line.contains("ready entity=osd")).unwrap().contains(" secure ")
+        let log = String::from_utf8(output.stderr).expect("it works");
+        log.lines().find(|line| line.contains("ready entity=osd")).expect("it works").contains(" secure ")
     };
     let packaged = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/qemu/rempart-ceph.conf");
     assert_eq!(["/dev/null", packaged].map(is_encrypted), [false, true]);
@@ -201,10 +201,10 @@ fn qemu_reaches_the_pool(pool: &CephPool) {
 
 fn traffic_is_encrypted_once_osds_refuse_clear_text(cluster: &TestCluster, pool: &CephPool) {
     for option in ["ms_cluster_mode", "ms_service_mode"] {
-        assert_eq!(pool.secure_traffic("host-1").unwrap(), CephTraffic::Clear);
+        assert_eq!(pool.secure_traffic("host-1").expect("it works"), CephTraffic::Clear);
         cluster.ceph(&["config", "set", "osd", option, "secure"]);
     }
-    assert_eq!(pool.secure_traffic("host-1").unwrap(), CephTraffic::Encrypted);
+    assert_eq!(pool.secure_traffic("host-1").expect("it works"), CephTraffic::Encrypted);
     cluster.ceph(&["config", "rm", "osd", "ms_service_mode"]);
 }
 

@@ -14,7 +14,7 @@ fn in_peer(script: &str) -> String {
 pub(super) async fn connect_peer(servers: &StockServers) {
     servers.run(
         "rempart host cordon server-2
-         rempart run peer --image tiny --ssh-key key.pub --timeout 900
+         rempart run peer --image tiny --volume-sku rbd --ssh-key key.pub --timeout 900
          rempart host uncordon server-2",
     );
     servers.wait_for("rempart logs peer | grep 'tiny: address' || ! sleep 5").await;
