@@ -22,6 +22,7 @@ const CRATES: &[(&str, &[&str])] = &[
     // The API and the model are for its tests only: they simulate the garbage collector against the real state machine.
     ("rempart-backup-repository", &["rempart-api", "rempart-model", "rempart-outbound"]),
     ("rempart-outbound", &[]),
+    ("rempart-key-wrapping", &["rempart-tls-verifier"]),
     ("rempart-decompress", &[]),
     ("rempart-foreign-vm", &[]),
     ("rempart-block-stream", &[]),
@@ -53,6 +54,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "rempart-decompress",
             "rempart-mutual-tls",
             "rempart-image-format",
+            "rempart-key-wrapping",
             "rempart-mcp",
             "rempart-model",
             "rempart-outbound",
@@ -282,6 +284,7 @@ const ADAPTERS: &[(&str, &str, &str)] = &[
     ("webauthn_rs", "controller/src/auth/passkey", "controller/Cargo.toml"),
     ("instant_acme", "controller/src/leader/certificate_orders/acme", "controller/Cargo.toml"),
     ("lettre", "controller/src/leader/notifications/email", "controller/Cargo.toml"),
+    ("cryptoki", "lib/key-wrapping/src/pkcs11", "lib/key-wrapping/Cargo.toml"),
     ("rmcp", "lib/mcp/", "lib/mcp/Cargo.toml"),
     ("netlink_bindings", "agent/net/src/kernel/", "agent/net/Cargo.toml"),
     ("virt", "agent/src/vm/libvirt", "agent/Cargo.toml"),
