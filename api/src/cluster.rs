@@ -155,6 +155,8 @@ pub enum ConnectionPurpose {
     IdentityProvider,
     /// The controller's Postgres.
     Database,
+    /// The key service that wraps the root key.
+    KeyService,
     /// A destination that matches no name in the controller's settings.
     #[serde(other)]
     Unknown,
@@ -170,6 +172,49 @@ pub struct MachineReport {
     pub disk_free_bytes: u64,
     /// Certificates that the controller presents.
     pub certificates: Vec<CertificateReport>,
+    /// Protection of the root key on this server.
+    #[serde(default)]
+    pub root_key: RootKeyReport,
+}
+
+/// The protection of the root key on a controller's server. Without a TPM or a key service, the key is stored in clear text.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RootKeyReport {
+    /// Whether the server's TPM seals the key, or the credentials for the key service.
+    pub uses_tpm: bool,
+    /// Name of the key service that wraps the key.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub key_service: Option<String>,
+    /// Cause of the failure of the last hourly test. The controller could not start again now, or cannot wrap its key.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub failure: Option<String>,
+}
+
+impl RootKeyReport {
+    /// Returns whether the key is absent from the disk in clear text.
+    pub fn is_wrapped(&self) -> bool {
+        self.uses_tpm || self.key_service.is_some()
+    }
+
+    /// Returns sentences on the protection, and on what a thief gets.
+    pub fn describe(&self) -> String {
+        match (&self.key_service, self.uses_tpm) {
+            (None, false) => "The root key is in clear text in root.key. A stolen disk reveals it, and with it the encrypted volumes, \
+                the backups, the keys of S3 accounts and of Ceph's disks, and tenants' user data; it also lets the thief sign in as \
+                an operator. Only volumes with customer keys and their backups stay safe."
+                .to_owned(),
+            (None, true) => "The root key is sealed by the server's TPM. A stolen disk does not reveal it, but the whole server does.".to_owned(),
+            (Some(service), false) => format!(
+                "The root key is wrapped by {service}. A stolen disk has the credentials for that service, so it reveals the key to a \
+                 thief who reaches the service before you revoke them."
+            ),
+            (Some(service), true) => format!(
+                "The root key is wrapped by {service}, whose credentials the server's TPM seals. A stolen disk does not reveal it, \
+                 and the whole server does only while that service answers it."
+            ),
+        }
+    }
 }
 
 /// A certificate that a controller presents.

@@ -21,11 +21,13 @@ mod audit;
 mod backup;
 mod identity;
 mod notifications;
+mod root_key;
 
 pub use acme::AcmeOptions;
 pub use audit::LogServerOptions;
 pub use backup::{BackupArgs, BackupKey, RecoverArgs, RestoreArgs, VolumeKey};
 pub use notifications::NotificationOptions;
+pub use root_key::{ProtectionOptions, RootKeyAction, RootKeyArgs};
 
 pub use identity::{
     CertificateOptions, InitArgs, JoinArgs, JoinTokenOptions, ServerOptions, SetupArgs, TokenArgs, TokenKind,
@@ -66,6 +68,8 @@ pub enum Command {
     Run(Box<RunArgs>),
     /// Print a token for the REST API or, with `join`, a join token for a new server.
     Token(TokenArgs),
+    /// Show or change how this server protects the root key, or unlock it with the recovery kit.
+    RootKey(RootKeyArgs),
     /// Generate a key pair for backups. The private key is written to a file, the public key to standard output.
     BackupKey(BackupKey),
     /// Back up a stopped controller, after a majority of controllers is permanently lost. For a running controller, use `rempart

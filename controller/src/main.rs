@@ -21,10 +21,11 @@ use rempart_controller::config::{
 };
 use rempart_controller::leader::downloads::decompressor;
 use rempart_controller::pki::token::{JoinScope, mint};
-use rempart_controller::pki::{self, ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME};
+use rempart_controller::pki::{self, ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME, Protection};
 use rempart_daemon::log::LogSettings;
 use rempart_daemon::settings::{self, Invocation, SettingsError, Sources};
 use rempart_daemon::{files, log, memory};
+use rempart_key_wrapping::{KeyService, pkcs11};
 use rempart_mutual_tls::{Identity, WebTls};
 
 /// Default log filter, unless REMPART_LOG is set. openraft logs its internals, and warns of every heartbeat to an unreachable peer;
@@ -36,6 +37,9 @@ fn main() -> ExitCode {
     // This comes first, so that the process never reads a setting.
     if std::env::args_os().nth(1).is_some_and(|command| command == decompressor::COMMAND) {
         return decompressor::main();
+    }
+    if std::env::args_os().nth(1).is_some_and(|command| command == pkcs11::COMMAND) {
+        return pkcs11::main();
     }
     let invocation = match settings::load(Cli::command(), PROGRAM, std::env::args_os()) {
         Ok(invocation) => invocation,
@@ -91,6 +95,7 @@ fn command(cli: Cli, sources: &Sources) -> anyhow::Result<()> {
             }
         }
         Command::Token(arguments) => token(&arguments),
+        Command::RootKey(arguments) => setup::root_key(arguments),
         Command::BackupKey(arguments) => backup_key(&arguments),
         Command::Backup(arguments) => backup(arguments),
         Command::Recover(arguments) => setup::recover(&arguments),
@@ -120,20 +125,32 @@ fn init(arguments: &InitArgs) -> anyhow::Result<()> {
             ..NetworkPolicy::initial(false)
         }),
     };
-    ClusterDir::new(&arguments.dir).init(&cluster, arguments.replica_id, FIRST_CERTIFICATE_LIFETIME)?;
+    let dir = portable_dir(&arguments.dir, arguments.key_service.as_deref(), false)?;
+    dir.init(&cluster, arguments.replica_id, FIRST_CERTIFICATE_LIFETIME)?;
     print_line(&format!(
-        "cluster {} initialised; {} holds the keys of controller {}: keep root.key out of backups of the other files",
+        "cluster {} initialised; {} holds the keys of controller {}\n{}",
         cluster.cluster_id,
         arguments.dir.display(),
-        arguments.replica_id
+        arguments.replica_id,
+        dir.protection()?.describe()
     ))
 }
 
+/// Returns a handle that creates a cluster directory without the TPM, because the directory may be meant for another server.
+fn portable_dir(path: &Path, key_service: Option<&Path>, refuses_tpm: bool) -> anyhow::Result<ClusterDir> {
+    let protection =
+        Protection { tpm: None, service: key_service.map(KeyService::read).transpose()?, refuses_tpm };
+    protection.test()?;
+    Ok(ClusterDir::new(path).protected_by(protection))
+}
+
 fn join(dir: &Path, arguments: &JoinArgs) -> anyhow::Result<()> {
+    let protection = &arguments.server.protection;
+    let cluster_dir = portable_dir(dir, protection.key_service.as_deref(), protection.no_tpm)?;
     let token = setup::join_token(arguments)?;
     let timeout = Duration::from_secs(arguments.patience_seconds);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let joined = runtime.block_on(pki::join(&ClusterDir::new(dir), &token, None, timeout))?;
+    let joined = runtime.block_on(pki::join(&cluster_dir, &token, None, timeout))?;
     print_line(&format!("controller {} joined; {} holds its keys", joined.replica_id, dir.display()))
 }
 
@@ -153,8 +170,8 @@ fn backup_key(arguments: &BackupKey) -> anyhow::Result<()> {
 fn volume_key(arguments: &VolumeKey) -> anyhow::Result<()> {
     let path = arguments.root_key.display();
     let text = fs::read_to_string(&arguments.root_key).with_context(|| path.to_string())?;
-    let sealer = pki::Sealer::from_text(&text).map_err(|why| anyhow::anyhow!("{path}: {why}"))?;
-    let key = key::Identity::from_bytes(sealer.backup_key(arguments.workspace));
+    let root = pki::RootKey::parse(text.as_bytes()).map_err(|why| anyhow::anyhow!("{path}: {why}"))?;
+    let key = key::Identity::from_bytes(root.sealer().backup_key(arguments.workspace));
     print_line(&format!("# volume backups of workspace {}\n{}", arguments.workspace, key.to_text()))
 }
 

@@ -11,8 +11,10 @@ mod next_steps;
 mod options;
 mod recover;
 mod restore;
+mod root_key;
 
 pub(crate) use restore::restore;
+pub(crate) use root_key::root_key;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -28,7 +30,9 @@ use rempart_controller::backup::recovery::RecoveryKit;
 use rempart_controller::config::{
     Cli, Command, JoinArgs, PROGRAM, RunArgs, ServerOptions, SetupArgs, host_of,
 };
-use rempart_controller::pki::{self, ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME, RollbackGuard};
+use rempart_controller::pki::{
+    self, ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME, Protection, RollbackGuard,
+};
 use rempart_controller::store::embedded;
 use rempart_daemon::provision::{self, Preflight};
 use rempart_daemon::settings::{self, Invocation};
@@ -65,6 +69,7 @@ pub(super) fn setup(arguments: &SetupArgs) -> anyhow::Result<()> {
     next_steps::run_guests(&installed, &arguments.server)?;
     next_steps::set_up_operator(&installed, &arguments.tenant)?;
     next_steps::print_join_tokens(&installed)?;
+    print_protection(&installed, &arguments.server, None)?;
     next_steps::print_kit_location(&kit_path(ClusterDir::new(&installed.cluster_dir).cluster()?.cluster_id))
 }
 
@@ -85,6 +90,7 @@ pub(super) fn join(arguments: &JoinArgs) -> anyhow::Result<()> {
     let server = &arguments.server;
     let mut preflight = check_prerequisites();
     preflight.check_result(tls_files(server));
+    let protection = check_protection(&mut preflight, server);
     preflight.finish()?;
     let token = join_token(arguments)?;
     let address = match server.address {
@@ -95,7 +101,7 @@ pub(super) fn join(arguments: &JoinArgs) -> anyhow::Result<()> {
     let internal = SocketAddr::new(address, INTERNAL_PORT);
     let timeout = Duration::from_secs(arguments.patience_seconds);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let dir = ClusterDir::new(CLUSTER_DIR);
+    let dir = ClusterDir::new(CLUSTER_DIR).protected_by(protection);
     let joined = runtime.block_on(pki::join(&dir, &token, Some(&internal.to_string()), timeout))?;
     let settings = default_settings(joined.replica_id, internal, host_of(&joined.public_url));
     write(server, settings, "rempart-controller join")?;
@@ -105,7 +111,24 @@ pub(super) fn join(arguments: &JoinArgs) -> anyhow::Result<()> {
         "Controller {} is running and has joined the cluster.",
         installed.replica_id
     ))?;
-    next_steps::run_guests(&installed, server)
+    next_steps::run_guests(&installed, server)?;
+    print_protection(&installed, server, None)
+}
+
+/// Tests the protection that the root key will get.
+fn check_protection(preflight: &mut Preflight, server: &ServerOptions) -> Protection {
+    preflight.check_result(root_key::tested_protection(&server.protection)).unwrap_or_default()
+}
+
+/// Says what a thief of this server would get.
+fn print_protection(
+    installed: &RunArgs,
+    server: &ServerOptions,
+    kit: Option<&PathBuf>,
+) -> anyhow::Result<()> {
+    super::print_line("")?;
+    root_key::print_protection(&ClusterDir::new(&installed.cluster_dir))?;
+    root_key::print_secret_files(server.protection.key_service.iter().chain(kit))
 }
 
 /// The token that `join` was given, or is asked for.
@@ -164,6 +187,7 @@ fn create_cluster(arguments: &SetupArgs) -> anyhow::Result<()> {
     let mut preflight = check_prerequisites();
     options::check(&mut preflight, arguments, next_steps::needs_host_join(server));
     preflight.check_result(tls_files(server));
+    let protection = check_protection(&mut preflight, server);
     let address = server.address.map_or_else(provision::only_address, Ok);
     let address = preflight.check_result(address);
     preflight.finish()?;
@@ -175,9 +199,9 @@ fn create_cluster(arguments: &SetupArgs) -> anyhow::Result<()> {
         zones: zones.clone(),
         network_policy: Some(rempart_api::fleet_network::NetworkPolicy::initial(!arguments.no_host_uplink)),
     };
-    let dir = ClusterDir::new(CLUSTER_DIR);
+    let dir = ClusterDir::new(CLUSTER_DIR).protected_by(protection);
     dir.init(&cluster, 1, FIRST_CERTIFICATE_LIFETIME)?;
-    let kit = RecoveryKit::new(cluster.cluster_id, region, dir.root_key()?.sealer());
+    let kit = RecoveryKit::new(cluster.cluster_id, region, &dir.root_key()?.sealer());
     write_secret(&kit_path(cluster.cluster_id), kit.to_file().text.as_bytes())?;
     let internal = SocketAddr::new(address, INTERNAL_PORT);
     write(server, default_settings(1, internal, public_name.as_deref()), "rempart-controller setup")
@@ -293,6 +317,8 @@ fn account() -> Option<(u32, u32)> {
 fn start(installed: &RunArgs) -> anyhow::Result<()> {
     provision::enable(UNIT).map_err(anyhow::Error::msg)?;
     let dir = ClusterDir::new(&installed.cluster_dir);
+    // A joining server may not reach the cluster's key service yet.
+    dir.root_key().context("the controller is set up, and waits for its root key")?;
     let deadline = Instant::now() + JOIN_TIMEOUT;
     while !RollbackGuard::was_member(&dir)? {
         if Instant::now() > deadline {

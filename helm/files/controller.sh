@@ -27,7 +27,9 @@ give_identity() {
     elif [ "$ordinal" = 0 ] && [ -e "$FOUNDING/cluster.json" ]; then
         rm -rf "$identity" "$identity.new"
         (umask 077 && mkdir -p "$identity.new")
-        for file in ca.crt ca.key issuer.key root.key controller.crt controller.key cluster.json; do
+        root=root.key
+        [ -e "$FOUNDING/$root" ] || root=root.wrapped
+        for file in ca.crt ca.key issuer.key "$root" controller.crt controller.key cluster.json; do
             (umask 077 && cat "$FOUNDING/$file" >"$identity.new/$file")
         done
         mv "$identity.new" "$identity"

@@ -7,7 +7,7 @@
 PACKAGES+=(
     apparmor libvirt-daemon-system libvirt-clients
     qemu-system-x86 qemu-utils ovmf nftables haproxy swtpm swtpm-tools wireguard-tools xorriso
-    postgresql-15
+    postgresql-15 tpm2-tools
     # For a storage pool that the servers share.
     nfs-kernel-server
     # Binds GPUs to vfio-pci.

@@ -44,6 +44,13 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B left'
           symptom: docs/operating/symptoms.md#controller-disk
+      - alert: RempartRootKey
+        expr: rempart_root_key_failing == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The TPM or the key service of {{ $labels.instance }} fails
+          symptom: docs/operating/symptoms.md#root-key
       - alert: RempartCertificateEnds
         expr: >-
           rempart_certificate_ends_timestamp_seconds{shown_to="api"} - time() < 14 * 86400

@@ -49,6 +49,7 @@ mod quotas;
 mod replicas;
 mod restore;
 mod roles;
+mod root_key;
 mod routes;
 mod schemathesis;
 mod seca;

@@ -9,6 +9,7 @@ mod components;
 mod evidence;
 mod objectives;
 mod page;
+mod root_key;
 mod terminal;
 
 use std::path::PathBuf;

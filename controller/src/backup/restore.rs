@@ -22,7 +22,8 @@ use tokio::runtime::Handle;
 
 use super::content::{self, BackupContents, BackupHeader, BackupTrailer, HistoryRow};
 use crate::pki::{
-    ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME, PkiError, RecoveredKeys, RootKey, recover,
+    ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME, PkiError, Protection, RecoveredKeys, RootKey,
+    recover,
 };
 use crate::raft;
 use crate::replica::{now, snapshot_codec};
@@ -95,6 +96,8 @@ impl BackupSource for BackupFile {
 pub struct RestoreSettings {
     /// The cluster directory to create.
     pub cluster_dir: PathBuf,
+    /// The protection of the root key in that directory.
+    pub protection: Protection,
     /// The data directory for its log and database.
     pub data_dir: PathBuf,
     /// The new controller's id, higher than any that the cluster ever had; defaults to one far above those in the backup.
@@ -197,7 +200,7 @@ pub fn verify(
         // The restored state has the policy.
         network_policy: None,
     };
-    let recovered = recover(cluster, &contents.keys, source.root_key()?)?;
+    let recovered = recover(cluster, &contents.keys, &source.root_key()?)?;
     let is_expected = source.expected_header().is_none_or(|header| *header == contents.header);
     if !contents.is_marked_by(&recovered.sealer) || !is_expected {
         return Err(bad(
@@ -322,7 +325,8 @@ impl VerifiedBackup {
         filled?;
         let log_dir = settings.data_dir.join("log");
         raft::begin_with(&log_dir, &position, Arc::new(snapshot_codec::DurableState(state))).await?;
-        recovered.write(&ClusterDir::new(&settings.cluster_dir), replica_id, FIRST_CERTIFICATE_LIFETIME)?;
+        let dir = ClusterDir::new(&settings.cluster_dir).protected_by(settings.protection.clone());
+        recovered.write(&dir, replica_id, FIRST_CERTIFICATE_LIFETIME)?;
         Ok(())
     }
 }

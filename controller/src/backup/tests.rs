@@ -116,6 +116,7 @@ impl Fixture {
             BackupFile { backup: at("backup"), identity: at("identity"), root_key: at("old/root.key") };
         let mut settings = RestoreSettings {
             cluster_dir: at("new"),
+            protection: Default::default(),
             data_dir: at("data"),
             replica_id: Some(4),
             address: "localhost:7080".into(),

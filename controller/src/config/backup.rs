@@ -18,7 +18,7 @@ pub struct BackupKey {
 /// See [`Command::VolumeKey`](super::Command::VolumeKey).
 #[derive(Debug, Args)]
 pub struct VolumeKey {
-    /// File that contains the cluster's root key: root.key from any of its controllers.
+    /// File that contains the cluster's root key: root.key, or the output of `root-key export`.
     #[arg(long)]
     pub root_key: PathBuf,
     /// Uid of the workspace, under which its backups are stored.
@@ -84,7 +84,7 @@ pub struct RestoreArgs {
     /// File that contains the private key (AGE-SECRET-KEY-1...) that decrypts the backup.
     #[arg(long, required_unless_present = "kit")]
     pub identity: Option<PathBuf>,
-    /// File that contains the cluster's root key: root.key from any of its controllers.
+    /// File that contains the cluster's root key: root.key, or the output of `root-key export`.
     #[arg(long, required_unless_present = "kit")]
     pub root_key: Option<PathBuf>,
     /// Directory to write this controller's identity to; created if missing.

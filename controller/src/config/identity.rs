@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use rempart_daemon::settings::value;
 
-use super::parse_peer;
+use super::{ProtectionOptions, parse_peer};
 
 /// See [`Command::InitArgs`](super::Command::Init).
 #[derive(Debug, Args)]
@@ -26,6 +26,9 @@ pub struct InitArgs {
     /// Do not encrypt guests' packets between hosts. `rempart net policy` changes this later.
     #[arg(long)]
     pub unencrypted_tunnels: bool,
+    /// TOML file that describes a key service to wrap the root key with; see operating/root-key.md.
+    #[arg(long, value_name = "FILE")]
+    pub key_service: Option<PathBuf>,
 }
 
 /// See [`Command::SetupArgs`](super::Command::Setup).
@@ -70,6 +73,9 @@ pub struct ServerOptions {
     /// Private key of the certificate (PEM).
     #[arg(long, value_name = "FILE", requires = "certificate")]
     pub key: Option<PathBuf>,
+    /// The protection of the root key.
+    #[command(flatten)]
+    pub protection: ProtectionOptions,
 }
 
 /// See [`Command::TokenArgs`](super::Command::Token).

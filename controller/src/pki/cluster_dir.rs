@@ -5,9 +5,10 @@
 //!   ca.crt           the CA's certificate; its digest is in join tokens
 //!   ca.key           sealed under the root key
 //!   issuer.key       signs API tokens; sealed under the root key
-//!   root.key         in clear, 0600: copied by `join`, and backed up only under the recovery key
-//!   controller.crt   this controller's certificate                        its own
-//!   controller.key   in clear, 0600
+//!   root.key         in clear, 0600, unless there is root.wrapped
+//!   root.wrapped     the root key under a TPM or a key service            its own
+//!   controller.crt   this controller's certificate
+//!   controller.key   in clear, 0600; sealed beside root.wrapped
 //!   past.json        whether it took part, and with which data: `rollback_guard.rs`
 //!   controllers.json where the controllers are, as this one heard last: for join tokens
 //! ```
@@ -19,21 +20,23 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rempart_mutual_tls::certificate::{from_pem, sha256_hex, to_pem};
 use rempart_mutual_tls::file::{read_secret, write_public, write_secret};
-use rempart_mutual_tls::{Ca, Certificate, Credentials, Identity, IdentityError, Key};
+use rempart_mutual_tls::{Ca, Certificate, Credentials, Identity, Key};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::recover::{RootKey, SealedKeys};
+use super::PkiError;
+use super::recover::SealedKeys;
 use super::rollback_guard::GUARD_FILE;
-use super::seal::{ROOT_BYTES, Sealer, UnsealError};
-use crate::auth::{AuthorityError, TokenAuthority};
+use super::root_key::{Protection, RootKey, ServiceKey, WRAPPED_KEY, block_on};
+use super::seal::{self, Sealer};
+use crate::auth::TokenAuthority;
 
 const CLUSTER: &str = "cluster.json";
 const CA_CERTIFICATE: &str = "ca.crt";
@@ -42,7 +45,7 @@ pub(super) const ISSUER_KEY: &str = "issuer.key";
 pub(super) const ROOT_KEY: &str = "root.key";
 const CERTIFICATE: &str = "controller.crt";
 const CONTROLLERS: &str = "controllers.json";
-const KEY: &str = "controller.key";
+pub(super) const KEY: &str = "controller.key";
 
 /// The content of `cluster.json`, fixed by `init`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,51 +62,6 @@ pub struct ClusterIdentity {
     pub network_policy: Option<rempart_api::fleet_network::NetworkPolicy>,
 }
 
-/// An error in the cluster directory.
-#[derive(Debug, thiserror::Error)]
-pub enum PkiError {
-    /// A file error.
-    #[error("{0}")]
-    File(#[from] std::io::Error),
-    /// The directory is already in use.
-    #[error("{path} exists: {hint}; choose another directory", path = path.display())]
-    Exists {
-        /// The existing file.
-        path: PathBuf,
-        /// An explanation for the operator.
-        hint: &'static str,
-    },
-    /// Not made by `init` or `join`.
-    #[error(
-        "{path} is missing: this directory holds no controller identity; create a cluster with `rempart-controller init`, or \
-         join one with `rempart-controller join`", path = path.display()
-    )]
-    Missing {
-        /// The missing file.
-        path: PathBuf,
-    },
-    /// A file has invalid content.
-    #[error("{path}: {why}", path = path.display())]
-    Content {
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        why: String,
-    },
-    /// Keys and certificates.
-    #[error(transparent)]
-    Identity(#[from] IdentityError),
-    /// Sealed under another root key.
-    #[error(transparent)]
-    Unseal(#[from] UnsealError),
-    /// The issuer's key.
-    #[error(transparent)]
-    Authority(#[from] AuthorityError),
-    /// Signing a token.
-    #[error("signing a token: {0}")]
-    Token(#[from] jsonwebtoken::errors::Error),
-}
-
 /// The material shared by all controllers. Everything but `cluster` and `ca_certificate` is secret.
 #[derive(Serialize, Deserialize)]
 pub(super) struct SharedKeys {
@@ -116,6 +74,8 @@ pub(super) struct SharedKeys {
     pub(super) issuer_key: String,
     /// Base64.
     pub(super) root_key: String,
+    /// The root key under the cluster's key service, so that a new controller does not store it with less protection.
+    pub(super) service_key: Option<ServiceKey>,
 }
 
 /// A controller's decrypted keys.
@@ -149,12 +109,24 @@ pub struct DirOwner {
 
 /// The directory; see the module. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct ClusterDir(PathBuf);
+pub struct ClusterDir {
+    path: PathBuf,
+    /// The protection with which a new directory gets the root key.
+    protection: Arc<Protection>,
+    /// The root key, once it has been unwrapped or a controller has started.
+    pub(super) root: Arc<OnceLock<RootKey>>,
+}
 
 impl ClusterDir {
     /// Refers to the directory at `path`, without accessing it.
     pub fn new(path: impl Into<PathBuf>) -> ClusterDir {
-        ClusterDir(path.into())
+        ClusterDir { path: path.into(), protection: Arc::default(), root: Arc::default() }
+    }
+
+    /// Returns a handle that creates the directory with this protection of the root key, instead of none.
+    #[must_use]
+    pub fn protected_by(self, protection: Protection) -> ClusterDir {
+        ClusterDir { protection: Arc::new(protection), ..self }
     }
 
     /// The CA's certificate, in PEM.
@@ -167,11 +139,11 @@ impl ClusterDir {
 
     /// Returns the directory's path.
     pub fn path(&self) -> &Path {
-        &self.0
+        &self.path
     }
 
-    fn file(&self, name: &str) -> PathBuf {
-        self.0.join(name)
+    pub(super) fn file(&self, name: &str) -> PathBuf {
+        self.path.join(name)
     }
 
     /// Creates a cluster whose first controller is `replica_id`.
@@ -185,9 +157,8 @@ impl ClusterDir {
         lifetime: Duration,
     ) -> Result<(), PkiError> {
         self.check_empty()?;
-        let mut root = [0; ROOT_BYTES];
-        aws_lc_rs::rand::fill(&mut root).map_err(|_| IdentityError::NoRandomness)?;
-        let sealer = Sealer::new(&root).map_err(|why| self.invalid_content(ROOT_KEY, why))?;
+        let root = RootKey::generate()?;
+        let sealer = root.sealer();
         let ca = Ca::create(&cluster.cluster_id.to_string())?;
         let seal = |name, content: &[u8]| STANDARD.encode(sealer.seal_file(name, content));
         let shared = SharedKeys {
@@ -195,7 +166,8 @@ impl ClusterDir {
             ca_certificate: to_pem(ca.certificate()),
             ca_key: seal(CA_KEY, &ca.key().to_pkcs8()),
             issuer_key: seal(ISSUER_KEY, &TokenAuthority::generate()?),
-            root_key: STANDARD.encode(root),
+            root_key: root.to_text(),
+            service_key: None,
         };
         let key = Key::generate()?;
         let certificate = ca.sign_own(&Identity::Controller(replica_id), &key, lifetime)?;
@@ -207,11 +179,20 @@ impl ClusterDir {
     /// # Errors
     /// The file that already exists.
     pub fn check_empty(&self) -> Result<(), PkiError> {
-        let mut existing =
-            [CLUSTER, CA_CERTIFICATE, CA_KEY, ISSUER_KEY, ROOT_KEY, CERTIFICATE, KEY, GUARD_FILE]
-                .into_iter()
-                .map(|name| self.file(name))
-                .filter(|path| path.exists());
+        let mut existing = [
+            CLUSTER,
+            CA_CERTIFICATE,
+            CA_KEY,
+            ISSUER_KEY,
+            ROOT_KEY,
+            WRAPPED_KEY,
+            CERTIFICATE,
+            KEY,
+            GUARD_FILE,
+        ]
+        .into_iter()
+        .map(|name| self.file(name))
+        .filter(|path| path.exists());
         match existing.next() {
             None => Ok(()),
             Some(path) if path == self.file(CLUSTER) => {
@@ -227,10 +208,10 @@ impl ClusterDir {
     /// Makes the directory itself.
     pub(super) fn create(&self) -> std::io::Result<()> {
         // Only this directory is private: Postgres runs as another user, and may need to traverse its parents.
-        if let Some(parent) = self.0.parent() {
+        if let Some(parent) = self.path.parent() {
             fs::create_dir_all(parent)?;
         }
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.0)
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.path)
     }
 
     /// Writes all files, `cluster.json` last.
@@ -240,17 +221,19 @@ impl ClusterDir {
         key: &Key,
         certificate: &Certificate,
     ) -> Result<(), PkiError> {
+        let root =
+            RootKey::parse(shared.root_key.as_bytes()).map_err(|why| self.invalid_content(ROOT_KEY, why))?;
+        let wrapped = block_on(self.protection.wrap(&root, shared.service_key.clone()))?;
         self.create()?;
         let decoded = |name: &str, text: &str| {
             STANDARD
                 .decode(text)
                 .map_err(|error| self.invalid_content(name, format!("invalid base64: {error}")))
         };
-        write_secret(&self.file(ROOT_KEY), format!("{}\n", shared.root_key).as_bytes())?;
+        self.write_root_key(&root, wrapped.as_ref(), &key.to_pkcs8(), self.protection.refuses_tpm)?;
         write_secret(&self.file(CA_KEY), &decoded(CA_KEY, &shared.ca_key)?)?;
         write_secret(&self.file(ISSUER_KEY), &decoded(ISSUER_KEY, &shared.issuer_key)?)?;
         write_public(&self.file(CA_CERTIFICATE), shared.ca_certificate.as_bytes())?;
-        write_secret(&self.file(KEY), &key.to_pkcs8())?;
         write_public(&self.file(CERTIFICATE), to_pem(&certificate.der).as_bytes())?;
         let mut json = serde_json::to_vec_pretty(&shared.cluster)
             .map_err(|error| self.invalid_content(CLUSTER, error.to_string()))?;
@@ -295,28 +278,15 @@ impl ClusterDir {
         Ok(sha256_hex(&from_pem(&self.read(CA_CERTIFICATE)?)?))
     }
 
-    /// Reads the root key.
-    ///
-    /// # Errors
-    /// As [`open`](Self::open).
-    pub fn root_key(&self) -> Result<RootKey, PkiError> {
-        RootKey::parse(&self.secret(ROOT_KEY)?).map_err(|why| self.invalid_content(ROOT_KEY, why))
-    }
-
     fn sealer(&self) -> Result<Sealer, PkiError> {
-        Sealer::new(&self.root()?).map_err(|why| self.invalid_content(ROOT_KEY, why))
+        Ok(self.root_key()?.sealer())
     }
 
     /// Returns the material that a joining controller needs.
     pub(super) fn shared(&self) -> Result<SharedKeys, PkiError> {
-        let read = |name| Ok::<_, PkiError>(STANDARD.encode(self.secret(name)?));
-        Ok(SharedKeys {
-            cluster: self.cluster()?,
-            ca_certificate: fs::read_to_string(self.file(CA_CERTIFICATE))?,
-            ca_key: read(CA_KEY)?,
-            issuer_key: read(ISSUER_KEY)?,
-            root_key: STANDARD.encode(self.root()?),
-        })
+        let SealedKeys { ca_certificate, ca_key, issuer_key } = self.sealed()?;
+        let (root_key, service_key) = (self.root_key()?.to_text(), self.service_key()?);
+        Ok(SharedKeys { cluster: self.cluster()?, ca_certificate, ca_key, issuer_key, root_key, service_key })
     }
 
     /// Returns the cluster's keys, sealed as stored. They are useless without the root key, which is not included.
@@ -328,8 +298,12 @@ impl ClusterDir {
         for name in [CA_KEY, ISSUER_KEY] {
             self.unsealed(name, &sealer)?;
         }
-        let SharedKeys { ca_certificate, ca_key, issuer_key, .. } = self.shared()?;
-        Ok(SealedKeys { ca_certificate, ca_key, issuer_key })
+        let read = |name| Ok::<_, PkiError>(STANDARD.encode(self.secret(name)?));
+        Ok(SealedKeys {
+            ca_certificate: self.ca_certificate()?,
+            ca_key: read(CA_KEY)?,
+            issuer_key: read(ISSUER_KEY)?,
+        })
     }
 
     /// Reads the cluster's identity.
@@ -343,13 +317,6 @@ impl ClusterDir {
         })
     }
 
-    fn root(&self) -> Result<Vec<u8>, PkiError> {
-        let text = self.secret(ROOT_KEY)?;
-        STANDARD
-            .decode(text.trim_ascii())
-            .map_err(|_| self.invalid_content(ROOT_KEY, "invalid base64".to_owned()))
-    }
-
     fn read(&self, name: &str) -> Result<String, PkiError> {
         let path = self.file(name);
         match fs::read_to_string(&path) {
@@ -359,7 +326,7 @@ impl ClusterDir {
         }
     }
 
-    fn secret(&self, name: &str) -> Result<Vec<u8>, PkiError> {
+    pub(super) fn secret(&self, name: &str) -> Result<Vec<u8>, PkiError> {
         let path = self.file(name);
         match read_secret(&path) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Err(self.missing(path)),
@@ -367,8 +334,14 @@ impl ClusterDir {
         }
     }
 
-    fn unsealed(&self, name: &str, sealer: &Sealer) -> Result<Vec<u8>, PkiError> {
+    pub(super) fn unsealed(&self, name: &str, sealer: &Sealer) -> Result<Vec<u8>, PkiError> {
         Ok(sealer.open_file(name, &self.secret(name)?)?)
+    }
+
+    /// Returns this controller's private key, in PKCS#8.
+    pub(super) fn own_key(&self, sealer: &Sealer) -> Result<Vec<u8>, PkiError> {
+        let stored = self.secret(KEY)?;
+        if seal::is_sealed_file(&stored) { Ok(sealer.open_file(KEY, &stored)?) } else { Ok(stored) }
     }
 
     fn missing(&self, path: PathBuf) -> PkiError {
@@ -377,11 +350,11 @@ impl ClusterDir {
             return PkiError::Missing { path };
         }
         let why = "the file is missing, although this controller's other files exist; restore it from a copy (all controllers \
-            have the same root.key, ca.key, ca.crt and issuer.key)";
+            have the same ca.key, ca.crt and issuer.key, and `rempart-controller root-key export` prints root.key)";
         PkiError::Content { path, why: why.to_owned() }
     }
 
-    fn invalid_content(&self, name: &str, why: String) -> PkiError {
+    pub(super) fn invalid_content(&self, name: &str, why: String) -> PkiError {
         PkiError::Content { path: self.file(name), why }
     }
 
@@ -410,7 +383,7 @@ impl ClusterDir {
         let ca_key = Key::from_pkcs8(&self.unsealed(CA_KEY, &sealer)?)?;
         let ca = Ca::open(from_pem(&self.read(CA_CERTIFICATE)?)?, ca_key)?;
         let issuer = TokenAuthority::from_pkcs8(&self.unsealed(ISSUER_KEY, &sealer)?)?;
-        let own = Key::from_pkcs8(&self.secret(KEY)?)?;
+        let own = Key::from_pkcs8(&self.own_key(&sealer)?)?;
         let certificate = ca.sign_own(&Identity::Controller(replica_id), &own, lifetime)?;
         write_public(&self.file(CERTIFICATE), to_pem(&certificate.der).as_bytes())?;
         let credentials = Credentials::new(ca.certificate().clone(), certificate, &own)?;

@@ -7,7 +7,8 @@ use rempart_mutual_tls::join::{Applicant, JoinError};
 use rempart_mutual_tls::{Identity, JoinToken, Key};
 use rempart_proto::enrol::v1::EnrolRequest;
 
-use super::cluster_dir::{ClusterDir, PkiError, SharedKeys};
+use super::PkiError;
+use super::cluster_dir::{ClusterDir, SharedKeys};
 use super::rollback_guard::RollbackGuard;
 use super::transfer::{self, ExchangeKey};
 

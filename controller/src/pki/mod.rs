@@ -7,29 +7,33 @@
 //!   listener ── judge(State, certificate) ──> who is admitted;   Peers ── connections to the other replicas
 //! ```
 //!
-//! Invariants: the only plaintext private keys on disk are `root.key` and `controller.key`; a token admits only its subject; State
+//! Invariants: no private key on disk is in plaintext, but `root.key` and `controller.key` if nothing wraps them; a token admits only its subject; State
 //! determines a host's identity, and a revoked host has none. Services check their caller with `rempart_mutual_tls` (`require_host`
 //! and similar).
 
 pub mod cluster_dir;
 pub mod enrolment;
+mod error;
 mod founding_tokens;
 mod join;
 mod peers;
 mod recover;
 mod renewal;
 mod rollback_guard;
+mod root_key;
 pub mod seal;
 pub mod token;
 mod transfer;
 
-pub use cluster_dir::{ClusterDir, ClusterIdentity, ControllerKeys, DirOwner, PkiError};
+pub use cluster_dir::{ClusterDir, ClusterIdentity, ControllerKeys, DirOwner};
 pub use enrolment::Enrolment;
+pub use error::PkiError;
 pub use join::{Membership, join};
 pub use peers::{PeerConnection, Peers};
-pub use recover::{RecoveredKeys, RootKey, SealedKeys, recover};
+pub use recover::{RecoveredKeys, SealedKeys, recover};
 pub use renewal::run as keep_certificate;
 pub use rollback_guard::{RollbackError, RollbackGuard};
+pub use root_key::{Protection, ProtectionChange, RootKey, ServiceChange, keeper};
 pub use seal::Sealer;
 pub(crate) use seal::certificates::certificates_in;
 

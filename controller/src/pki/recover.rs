@@ -1,16 +1,16 @@
 //! Recovers the cluster's keys from a backup, using the root key.
 
-use std::path::Path;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rempart_mutual_tls::certificate::from_pem;
-use rempart_mutual_tls::file::read_secret;
 use rempart_mutual_tls::{Ca, Identity, Key};
 use serde::{Deserialize, Serialize};
 
-use super::cluster_dir::{CA_KEY, ClusterDir, ClusterIdentity, ISSUER_KEY, PkiError, SharedKeys};
+use super::PkiError;
+use super::cluster_dir::{CA_KEY, ClusterDir, ClusterIdentity, ISSUER_KEY, SharedKeys};
+use super::root_key::RootKey;
 use super::seal::Sealer;
 use crate::auth::TokenAuthority;
 
@@ -24,41 +24,6 @@ pub struct SealedKeys {
     pub ca_key: String,
     /// Sealed, base64.
     pub issuer_key: String,
-}
-
-/// The key from which a cluster derives all others.
-pub struct RootKey {
-    bytes: Vec<u8>,
-    sealer: Sealer,
-}
-
-impl RootKey {
-    /// Reads a file such as `root.key`.
-    ///
-    /// # Errors
-    /// When the file is not readable by its owner alone, or holds no root key.
-    pub fn read(path: &Path) -> Result<RootKey, PkiError> {
-        RootKey::parse(&read_secret(path)?).map_err(|why| PkiError::Content { path: path.to_owned(), why })
-    }
-
-    /// Parses the content of such a file.
-    ///
-    /// # Errors
-    /// When it is no root key.
-    pub fn parse(text: &[u8]) -> Result<RootKey, String> {
-        let bytes = STANDARD.decode(text.trim_ascii()).map_err(|_| "invalid base64".to_owned())?;
-        Ok(RootKey { sealer: Sealer::new(&bytes)?, bytes })
-    }
-
-    /// Returns the content of its file.
-    pub fn to_text(&self) -> String {
-        STANDARD.encode(&self.bytes)
-    }
-
-    /// Returns the derived keys.
-    pub fn sealer(&self) -> &Sealer {
-        &self.sealer
-    }
 }
 
 /// Keys that were opened, and belong together.
@@ -76,10 +41,10 @@ pub struct RecoveredKeys {
 pub fn recover(
     cluster: ClusterIdentity,
     sealed: &SealedKeys,
-    root: RootKey,
+    root: &RootKey,
 ) -> Result<RecoveredKeys, PkiError> {
     let root_key = root.to_text();
-    let sealer = root.sealer;
+    let sealer = root.sealer();
     let open = |name: &str, text: &str| {
         let sealed = STANDARD.decode(text).unwrap_or_default();
         sealer.open_file(name, &sealed)
@@ -90,7 +55,7 @@ pub fn recover(
     let SealedKeys { ca_certificate, ca_key, issuer_key } = sealed.clone();
     Ok(RecoveredKeys {
         ca,
-        shared: SharedKeys { cluster, ca_certificate, ca_key, issuer_key, root_key },
+        shared: SharedKeys { cluster, ca_certificate, ca_key, issuer_key, root_key, service_key: None },
         sealer,
     })
 }

@@ -1,4 +1,4 @@
-//! Sealing: secrets in files, the log, rows and backups are encrypted, and useless without `root.key`.
+//! Sealing: secrets in files, the log, rows and backups are encrypted, and useless without the root key.
 //!
 //! A separate key is derived from the root key for each use, such as files, secrets, marks (MACs), volumes, and their
 //! backups. A secret's nonce is derived from its name and text, so sealing is deterministic and a repeated PUT changes nothing. A
@@ -108,15 +108,6 @@ impl Sealer {
             })
         };
         keys().ok_or_else(|| "cannot derive keys from the root key".to_owned())
-    }
-
-    /// Derives the keys from the text of a root key file.
-    ///
-    /// # Errors
-    /// When the text is not a valid root key.
-    pub fn from_text(text: &str) -> Result<Sealer, String> {
-        let root = STANDARD.decode(text.trim()).map_err(|_| "invalid base64".to_owned())?;
-        Sealer::new(&root)
     }
 
     /// Seals the content of a file; it opens under this `name` only.
@@ -234,6 +225,11 @@ impl Sealer {
         }
         Ok(Cow::Owned(clear))
     }
+}
+
+/// Returns whether `content` is a result of [`Sealer::seal_file`].
+pub(super) fn is_sealed_file(content: &[u8]) -> bool {
+    content.starts_with(FILE_MAGIC)
 }
 
 fn key_of(all: &hmac::Key, one: Uuid) -> [u8; ROOT_BYTES] {

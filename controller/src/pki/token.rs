@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use rempart_mutual_tls::{Identity, JoinToken};
 
-use super::cluster_dir::{ClusterDir, PkiError};
+use super::PkiError;
+use super::cluster_dir::ClusterDir;
 use crate::auth::TokenAudience;
 
 /// The servers that a join token admits.

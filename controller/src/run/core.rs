@@ -16,7 +16,7 @@ use tokio::net::TcpListener;
 
 use crate::auth::Authenticator;
 use crate::config::{CertificateOptions, RunArgs};
-use crate::pki::{ClusterDir, ClusterIdentity, ControllerKeys, Peers, RollbackGuard};
+use crate::pki::{ClusterDir, ClusterIdentity, ControllerKeys, Peers, RollbackGuard, keeper};
 use crate::raft::{self, Node};
 use crate::replica::{self, Applier, Quarantine, Replica};
 use crate::store::projection::{Limits, Projection};
@@ -61,6 +61,10 @@ impl Core {
     ) -> anyhow::Result<Option<OpenedCore>> {
         let members = settings.members().map_err(|why| anyhow!(why))?;
         let cluster_dir = ClusterDir::new(&settings.cluster_dir);
+        tokio::select! {
+            outcome = keeper::await_root_key(&cluster_dir) => outcome?,
+            () = shutdown.to_end() => return Ok(None),
+        }
         let keys = Arc::new(open_keys(settings, &cluster_dir)?);
         let peers = Peers::new(settings.replica_id, members.clone(), keys.credentials.clone());
         fs::create_dir_all(&settings.data_dir)

@@ -11,7 +11,11 @@ use crate::telemetry::exposure::Exposure;
 
 const POSTGRES_PORT: u16 = 5432;
 
-pub(super) fn exposure(settings: &RunArgs, members: watch::Receiver<Members>) -> Exposure {
+pub(super) fn exposure(
+    settings: &RunArgs,
+    key_service: Option<String>,
+    members: watch::Receiver<Members>,
+) -> Exposure {
     let mut identity_providers = Vec::new();
     let mut endpoints = Vec::new();
     for issuer in settings.oidc_issuers.clone().into_iter().flatten() {
@@ -23,6 +27,7 @@ pub(super) fn exposure(settings: &RunArgs, members: watch::Receiver<Members>) ->
     let database = settings.database_url.as_ref().and_then(|url| Url::parse(url).ok());
     let database = database.and_then(|url| host_and_port(&url, Some(POSTGRES_PORT)));
     endpoints.extend(database.map(|endpoint| (endpoint, ConnectionPurpose::Database)));
+    endpoints.extend(key_service.map(|endpoint| (endpoint, ConnectionPurpose::KeyService)));
     let report = ExposureReport {
         operators: settings.operators.clone(),
         identity_providers,

@@ -81,10 +81,17 @@ impl RunningController {
         background.spawn("log purge", purge_log_after_upgrades(node.clone(), replica.clone()));
         background.spawn("blob reconciler", services.blobs.clone().reconcile_forever());
         background.spawn("metrics sweeper", services.http.metrics.clone().sweep_forever());
-        let machine =
-            ServerMonitor { data_dir: settings.data_dir.clone(), credentials: keys.credentials.clone(), web };
+        let (reports, root_key) = watch::channel(cluster_dir.protection()?);
+        background
+            .spawn("root key keeper", pki::keeper::watch(cluster_dir.clone(), replica.clone(), reports));
+        let machine = ServerMonitor {
+            data_dir: settings.data_dir.clone(),
+            credentials: keys.credentials.clone(),
+            web,
+            root_key,
+        };
         background.spawn("server monitor", telemetry::server::watch(machine, services.server_report.clone()));
-        let exposure = exposure(settings, node.members());
+        let exposure = exposure(settings, cluster_dir.key_service_endpoint(), node.members());
         background.spawn("connection monitor", exposure.watch(services.exposure.clone()));
         background.spawn(
             "audit trail backfill",

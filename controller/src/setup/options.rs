@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use rempart_controller::config::{RunArgs, SetupArgs};
 use rempart_controller::pki::ClusterDir;
 use rempart_daemon::provision::Preflight;
+use rempart_key_wrapping::KeyService;
 
 use super::host_of;
 
@@ -53,6 +54,19 @@ pub(super) fn check_again(preflight: &mut Preflight, arguments: &SetupArgs, inst
         ClusterDir::new(&installed.cluster_dir).cluster().ok().and_then(|cluster| cluster.network_policy);
     let is_contradicted = arguments.no_host_uplink && first.is_some_and(|policy| policy.host_uplink);
     same(!is_contradicted, "--no-host-uplink", "run rempart net policy --host-uplink off".to_owned());
+    let protection = &arguments.server.protection;
+    let present = ClusterDir::new(&installed.cluster_dir).protection().unwrap_or_default();
+    let wrap = |option: &str| format!("run rempart-controller root-key wrap {option}");
+    let service = protection
+        .key_service
+        .as_deref()
+        .map(|file| KeyService::read(file).ok().map(|service| service.to_string()));
+    same(
+        service.is_none_or(|name| name.is_some() && name == present.key_service),
+        "--key-service",
+        wrap("--key-service FILE"),
+    );
+    same(!protection.no_tpm || !present.uses_tpm, "--no-tpm", wrap("--no-tpm"));
     let edit = |settings: &str| format!("set {settings} in {file} and restart rempart-controller");
     if let Some(name) = &arguments.public_name {
         let is_same = installed.public_url.as_deref().and_then(host_of) == Some(name);
@@ -115,6 +129,7 @@ mod tests {
         assert_eq!(rerun("--public-name cloud.example --address 10.0.0.1"), "");
         assert!(rerun("--public-name other.example").contains("public-url"));
         assert!(rerun("--certificate c --key k").contains("http-tls-cert"));
+        assert!(rerun("--key-service f").contains("root-key wrap"));
         assert!(rerun("--address 10.0.0.2").contains("10.0.0.1"));
     }
 }

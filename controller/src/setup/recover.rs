@@ -30,6 +30,7 @@ pub(crate) fn recover(arguments: &RecoverArgs) -> anyhow::Result<()> {
     let server = &arguments.server;
     let mut preflight = super::check_prerequisites();
     preflight.check_result(super::tls_files(server));
+    let protection = super::check_protection(&mut preflight, server);
     let address = preflight.check_result(server.address.map_or_else(provision::only_address, Ok));
     preflight.finish()?;
     let address = address.context("this server has no address")?;
@@ -41,6 +42,7 @@ pub(crate) fn recover(arguments: &RecoverArgs) -> anyhow::Result<()> {
     check_controllers_are_gone(stored.0[0].controllers())?;
     let mut settings = RestoreSettings {
         cluster_dir: CLUSTER_DIR.into(),
+        protection,
         data_dir: DATA_DIR.into(),
         replica_id: None,
         address: internal.to_string(),
@@ -65,6 +67,7 @@ pub(crate) fn recover(arguments: &RecoverArgs) -> anyhow::Result<()> {
     if !hosts.contains(&provision::host_name()) {
         next_steps::run_guests(&installed, server)?;
     }
+    super::print_protection(&installed, server, Some(&arguments.kit))?;
     print_line(&format!(
         "\nThe cluster is recovered, and all earlier tokens are invalid. It is read-only until its hosts have reported: rempart \
          cluster status\n\

@@ -9,6 +9,7 @@ use anyhow::{Context as _, bail};
 use rempart_controller::backup::recovery::{self, FoundBackup, RecoveryKit};
 use rempart_controller::backup::restore::{self, BackupFile, RestoreError, RestoreSettings, VerifiedBackup};
 use rempart_controller::config::RestoreArgs;
+use rempart_controller::pki::Protection;
 use rempart_mutual_tls::file::write_secret;
 use tokio::runtime::Runtime;
 
@@ -24,6 +25,7 @@ pub(crate) fn restore(arguments: RestoreArgs) -> anyhow::Result<()> {
     let runtime = Runtime::new()?;
     let mut settings = RestoreSettings {
         cluster_dir: arguments.cluster_dir,
+        protection: Protection::default(),
         data_dir: arguments.data_dir,
         replica_id: arguments.replica_id,
         address: arguments.address,

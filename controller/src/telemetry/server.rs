@@ -1,11 +1,11 @@
-//! Monitors this controller's disk space and certificate expiry, for metrics and `rempart status`.
+//! Monitors this controller's disk space, certificate expiry and root key, for metrics and `rempart status`.
 
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use metrics::gauge;
 use rempart_api::Timestamp;
-use rempart_api::cluster::{CertificateReport, CertificateUse, MachineReport};
+use rempart_api::cluster::{CertificateReport, CertificateUse, MachineReport, RootKeyReport};
 use rempart_mutual_tls::Credentials;
 use rempart_mutual_tls::certificate::Validity;
 use tokio::sync::watch;
@@ -22,16 +22,21 @@ pub struct ServerMonitor {
     pub credentials: Credentials,
     /// Validity of the certificate presented to users, if HTTPS is enabled.
     pub web: Option<Validity>,
+    /// The protection of the root key.
+    pub root_key: watch::Receiver<RootKeyReport>,
 }
 
 /// Takes measurements for as long as the controller runs.
-pub async fn watch(monitor: ServerMonitor, sender: watch::Sender<Option<MachineReport>>) {
+pub async fn watch(mut monitor: ServerMonitor, sender: watch::Sender<Option<MachineReport>>) {
     loop {
         if let Some(report) = monitor.measure() {
             publish(&report);
             sender.send_replace(Some(report));
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        tokio::select! {
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
+            Ok(()) = monitor.root_key.changed() => {}
+        }
     }
 }
 
@@ -55,6 +60,7 @@ impl ServerMonitor {
                 .into_iter()
                 .chain(api)
                 .collect(),
+            root_key: self.root_key.borrow().clone(),
         })
     }
 }
@@ -62,6 +68,7 @@ impl ServerMonitor {
 fn publish(report: &MachineReport) {
     set_gauge("rempart_disk_size_bytes", report.disk_size_bytes);
     set_gauge("rempart_disk_free_bytes", report.disk_free_bytes);
+    set_gauge("rempart_root_key_failing", u64::from(report.root_key.failure.is_some()));
     for certificate in &report.certificates {
         let shown_to = match certificate.shown_to {
             CertificateUse::Machines => "machines",

@@ -192,6 +192,8 @@ impl Layout {
         command.env("REMPART_REQUESTS_PER_SECOND", "0");
         // Serve this workspace's web console, if built, and never one installed on the system.
         command.env("REMPART_WEB_DIR", web_console_dir());
+        // Leave the TPM of this server alone.
+        command.env("TPM2TOOLS_TCTI", "none");
         // Detect diverging replicas in every test.
         command.env("REMPART_COMPARE_SECONDS", "1");
         // Enough logging to diagnose a failed test.

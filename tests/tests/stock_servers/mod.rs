@@ -20,6 +20,7 @@ mod nfs;
 mod object_storage;
 mod provider_networks;
 mod releases;
+mod root_key;
 mod routers;
 mod servers;
 mod uplink;
@@ -27,7 +28,7 @@ mod windows;
 
 use rempart_tests::{built_image, endpoint_image, has_own_network};
 
-use servers::{SERVERS, StockServers};
+use servers::{SERVERS, StockServers, TPM};
 
 #[tokio::test]
 #[ignore = "two emulated servers with a guest, for 20 minutes: make soak PART=stock-servers"]
@@ -61,6 +62,13 @@ async fn guest_fails_over_on_ceph() {
     ceph::connect(&mut servers);
     ceph::check(&servers).await;
     assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "an emulated server with a TPM, for 10 minutes: make soak PART=stock-root-key"]
+async fn root_key_is_sealed_by_the_tpm() {
+    let Some(servers) = StockServers::start_with(["host", "host"], &[TPM]).await else { return };
+    root_key::check(&servers).await;
 }
 
 #[tokio::test]

@@ -220,6 +220,7 @@ impl StockServers {
         let programs = binary("rempart").expect("it is built").with_file_name("");
         let mut command = Command::new("sh");
         command.args(["-ec", script]).current_dir(self.dir.path()).env_clear().env("HOME", self.dir.path());
+        command.env("TPM2TOOLS_TCTI", "none");
         command.env("PATH", format!("{}:/usr/sbin:/usr/bin", programs.display()));
         command
     }

@@ -25,6 +25,7 @@ pub(super) enum InstallationQuery {
     BackupTargets,
     Encryption,
     Keys,
+    RootKey,
     ClearText,
     Origins,
     Licences,
@@ -66,6 +67,10 @@ pub(super) fn answer(evidence: &Evidence, query: InstallationQuery) -> Result<Te
         InstallationQuery::BackupTargets => backup_targets(evidence),
         InstallationQuery::Encryption => encryption(evidence),
         InstallationQuery::Keys => keys(evidence),
+        InstallationQuery::RootKey => {
+            controllers?;
+            both(|language| super::root_key::protection(&evidence.status.controllers, language))
+        }
         InstallationQuery::ClearText => {
             both(|language| super::clear_text::paths(&evidence.status, &evidence.network.tunnels, language))
         }
@@ -172,6 +177,7 @@ fn connections(controllers: &[&ReplicaReport]) -> Text {
                     language.choose("identity provider", "fournisseur d'identité")
                 }
                 ConnectionPurpose::Database => language.choose("database", "base de données"),
+                ConnectionPurpose::KeyService => language.choose("key service", "service de clés"),
                 _ => language.choose("not in the configuration", "absent de la configuration"),
             };
             format!("{} ({label})", one.to)
@@ -255,15 +261,15 @@ fn keys(evidence: &Evidence) -> Text {
     let own = evidence.storage.iter().filter(|(_, mode)| mode == "customer-key");
     match &*names(own.map(|(name, _)| name.clone())) {
         "" => text(
-            "The operator, in root.key on each controller. No storage SKU lets tenants hold the key",
-            "L'opérateur, dans root.key sur chaque contrôleur. Aucun SKU de stockage ne laisse la clé au client",
+            "The operator, through the root key. No storage SKU lets tenants hold the key",
+            "L'opérateur, au moyen de la clé racine. Aucun SKU de stockage ne laisse la clé au client",
         ),
         own => text(
             format!(
-                "Tenants, for volumes of these storage SKUs: {own}. Otherwise the operator, in root.key on each controller"
+                "Tenants, for volumes of these storage SKUs: {own}. Otherwise the operator, through the root key"
             ),
             format!(
-                "Les clients, pour les volumes de ces SKU de stockage : {own}. Sinon l'opérateur, dans root.key sur chaque contrôleur"
+                "Les clients, pour les volumes de ces SKU de stockage : {own}. Sinon l'opérateur, au moyen de la clé racine"
             ),
         ),
     }

@@ -137,7 +137,11 @@ impl RecoveryKit {
         }
     }
 
-    pub(super) fn key(&self) -> Result<Identity, InvalidKey> {
+    /// Returns the recovery key.
+    ///
+    /// # Errors
+    /// When the kit's text of it is damaged.
+    pub fn key(&self) -> Result<Identity, InvalidKey> {
         Ok(identities(&self.recovery_key)?.swap_remove(0))
     }
 }

@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use super::settings::SavedSettings;
 use crate::backup::BackupHeader;
-use crate::pki::Sealer;
+use crate::pki::{RootKey, Sealer};
 
 /// The plaintext size of every part but the last.
 pub(crate) const PART_BYTES: usize = 8 << 20;
@@ -181,7 +181,7 @@ impl ClusterBackups {
         }
         let manifest: Manifest = serde_json::from_slice(&json).map_err(|_| damaged())?;
         // Encryption to a public key does not authenticate the author. Knowledge of the root key does.
-        let sealer = Sealer::from_text(&manifest.root_key).map_err(|_| damaged())?;
+        let sealer = RootKey::parse(manifest.root_key.as_bytes()).map_err(|_| damaged())?.sealer();
         if sealer.recovery_key().bytes() != self.key.bytes() || state_name(&manifest.header) != name {
             return Err(damaged());
         }

@@ -141,7 +141,7 @@ impl FoundBackup {
     pub fn fetch_file(&self, file_name: &str, size_bytes: u64, directory: Option<&Path>) -> io::Result<()> {
         let name: BlobName = file_name.parse().map_err(|()| io::Error::other("its name is invalid"))?;
         let root_key = self.root_key().map_err(io::Error::other)?;
-        let stored = self.backups.file_directory(root_key.sealer(), file_name);
+        let stored = self.backups.file_directory(&root_key.sealer(), file_name);
         let unfinished = |directory| tempfile::Builder::new().suffix(".unfinished").tempfile_in(directory);
         let mut file = directory.map(unfinished).transpose()?;
         let mut hasher = digest::Context::new(&digest::SHA256);

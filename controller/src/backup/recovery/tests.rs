@@ -64,7 +64,7 @@ fn read_kit(bytes: &[u8]) -> Result<RecoveryKit, KitError> {
 }
 
 fn kit_text(root: &RootKey, place: &Path) -> String {
-    let kit = RecoveryKit::new(CLUSTER, "local", root.sealer()).to_file();
+    let kit = RecoveryKit::new(CLUSTER, "local", &root.sealer()).to_file();
     format!("{}\n[[target]]\nplace = {place:?}\n", kit.text)
 }
 
@@ -92,7 +92,7 @@ impl Target {
         let name = format!("{}.raw", hex::encode(digest::digest(&digest::SHA256, content)));
         let source = tempfile::NamedTempFile::new().unwrap();
         fs::write(&source, content).unwrap();
-        let directory = self.backups.file_directory(self.root.sealer(), &name);
+        let directory = self.backups.file_directory(&self.root.sealer(), &name);
         let image =
             ImageFile { file: source.into_file(), size_bytes: content.len() as u64, directory, verify };
         (
@@ -228,7 +228,7 @@ fn image_file_stays_while_any_backup_names_it() {
             manifest.files.insert(name.clone(), 5);
         }
         target.store(manifest, vec![0]);
-        target.runtime.block_on(retention::prune(&target.backups, target.root.sealer(), 1)).unwrap();
+        target.runtime.block_on(retention::prune(&target.backups, &target.root.sealer(), 1)).unwrap();
         assert_eq!(target.stored_files("files").len(), usize::from(day < 15), "day {day}");
     }
     assert_eq!(target.search().backups.len(), 14);

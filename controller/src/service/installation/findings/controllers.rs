@@ -1,6 +1,6 @@
 //! Findings about the control plane and each of its controllers.
 
-use rempart_api::cluster::{CertificateUse, Replica, ReplicaList, ReplicaReport, ReplicaRole};
+use rempart_api::cluster::{CertificateUse, Replica, ReplicaList, ReplicaReport, ReplicaRole, RootKeyReport};
 use rempart_api::installation::{Finding, Urgency};
 use rempart_model::message;
 
@@ -93,6 +93,29 @@ fn states_differ(controllers: &[Replica]) -> bool {
     digests.next().is_some_and(|first| digests.any(|other| other != first))
 }
 
+fn check_root_key(id: u64, report: &RootKeyReport, findings: &mut Vec<Finding>) {
+    let Some(why) = &report.failure else { return };
+    if report.is_wrapped() {
+        let message = message!(
+            "health.root-key-locked",
+            "Controller {id} could not start again without the recovery kit: {why}."
+        );
+        let next = message!(
+            "health.root-key-locked-fix",
+            "Do not restart or upgrade it. Repair the TPM or the key service, or run on its server: rempart-controller root-key wrap"
+        );
+        add_finding(findings, Urgency::Now, "root-key", message, next);
+    } else {
+        let message =
+            message!("health.root-key-clear", "Controller {id} keeps the root key in clear text: {why}.");
+        let next = message!(
+            "health.root-key-clear-fix",
+            "Run on its server: rempart-controller root-key wrap --kit FILE"
+        );
+        add_finding(findings, Urgency::Soon, "root-key", message, next);
+    }
+}
+
 pub(super) fn check_controller(facts: &FindingInputs<'_>, replica: &Replica, findings: &mut Vec<Finding>) {
     let (id, address, status) = (replica.id, &replica.spec.address, &replica.status);
     let replace = message!("health.replace-controller", "rempart cluster replace {id} NEW-ID ADDRESS");
@@ -164,6 +187,7 @@ pub(super) fn check_controller(facts: &FindingInputs<'_>, replica: &Replica, fin
         add_finding(findings, Urgency::Now, "database-behind", message, next);
     }
     let Some(server) = &own.machine else { return };
+    check_root_key(id, &server.root_key, findings);
     let (free, size) = (server.disk_free_bytes, server.disk_size_bytes);
     let urgency = match () {
         () if free < (size / 20).min(5 * GIB) => Some(Urgency::Now),

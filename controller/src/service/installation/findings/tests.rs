@@ -24,6 +24,7 @@ fn controller(id: u64) -> Replica {
             not_before: at(86_400),
             not_after: at(-90 * 86_400),
         }],
+        root_key: Default::default(),
     };
     let own = ReplicaReport {
         version: "1".to_owned(),
@@ -191,6 +192,15 @@ fn exhaustion_on_a_controller_is_reported_in_advance() {
     let disk = |urgency| vec![("controller-disk".to_owned(), urgency)];
     assert_eq!(machine(&mut fixture, &|own| own.disk_free_bytes = 9 * GIB), disk(Urgency::Soon));
     assert_eq!(machine(&mut fixture, &|own| own.disk_free_bytes = 4 * GIB), disk(Urgency::Now));
+    let root_key = |uses_tpm| {
+        machine(&mut Fixture::healthy(), &|own| {
+            (own.root_key.uses_tpm, own.root_key.failure) = (uses_tpm, Some(String::new()))
+        })
+    };
+    assert_eq!(
+        [true, false].map(root_key),
+        [Urgency::Now, Urgency::Soon].map(|urgency| [("root-key".to_owned(), urgency)])
+    );
     let ends = |days: i64| {
         let mut fixture = Fixture::healthy();
         machine(&mut fixture, &|own| own.certificates[0].not_after = at(-days * 86_400))
