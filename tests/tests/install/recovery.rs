@@ -23,7 +23,7 @@ async fn purge_keeps_the_cluster_and_the_kit_recovers_it_on_another_server() {
     }
     let [old, new] = &site.servers[..] else { panic!("there are two") };
     let text = old.run("rempart-controller setup --public-name cloud.invalid", "");
-    assert!(text.contains("Move the recovery kit /root/rempart-recovery-kit-"), "{text}");
+    assert!(text.contains("Copy the recovery kit /root/rempart-recovery-kit-"), "{text}");
     assert_eq!(
         old.run("stat -c %a rempart-recovery-kit-*.toml /etc/rempart/controller.toml", ""),
         "600\n640\n"

@@ -91,7 +91,7 @@ export const region = {
   sameDiskHint: "For testing only: if the disk fails, the backups are lost too.",
   deleteBackupTargetHint:
     "The files are kept, but its backups cannot be restored until you recreate the target under the same name.",
-  rootKeyWarning: "Keep a copy of root.key in a safe place. If it is lost along with all controllers, no backup can be restored.",
+  rootKeyWarning: "Keep the recovery kit in a safe place. If it is lost along with all controllers, no backup can be restored.",
 
   // Drains
   hostedResources: "Instances and volumes",

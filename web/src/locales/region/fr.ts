@@ -99,7 +99,7 @@ export const region: typeof en = {
   deleteBackupTargetHint:
     "Les fichiers sont conservés, mais aucune restauration ne sera possible tant que la cible n’aura pas été recréée sous le même nom.",
   rootKeyWarning:
-    "Conservez une copie de root.key en lieu sûr. Si ce fichier est perdu avec tous les contrôleurs, aucune sauvegarde ne pourra être restaurée.",
+    "Conservez le kit de récupération en lieu sûr. S’il est perdu avec tous les contrôleurs, aucune sauvegarde ne pourra être restaurée.",
 
   // Drains
   hostedResources: "Instances et volumes",
