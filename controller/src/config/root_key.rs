@@ -32,7 +32,7 @@ pub struct RootKeyArgs {
 pub enum RootKeyAction {
     /// Show how the root key is protected, and test that this controller could start now.
     Status,
-    /// Wrap the root key anew, with this server's TPM and the key service. The controller can keep running.
+    /// Wrap or rewrap the root key with this server's TPM and the key service. The controller can keep running.
     Wrap {
         /// The recovery kit. Required while the key is in clear text, or cannot be unwrapped.
         #[arg(long, value_name = "FILE")]

@@ -24,7 +24,7 @@ pub(super) async fn check(servers: &StockServers) {
     assert!(status.contains("cleared or replaced"), "{status}");
     servers.on(1, "rempart-controller root-key wrap --kit /root/rempart-recovery-kit-*.toml");
     servers.wait_on(1, "rempart hosts").await;
-    servers.log_progress("the key is wrapped anew");
+    servers.log_progress("the key is rewrapped");
 
     let boot = servers.on(1, "cat /proc/sys/kernel/random/boot_id");
     servers.on(1, "sync; systemd-run --quiet --on-active=1 sh -c 'echo b >/proc/sysrq-trigger'");

@@ -76,7 +76,7 @@ impl ClusterDir {
         let root = block_on(async {
             match socket::exchange(self, None).await {
                 Ok(Some(root)) => Ok(root),
-                _ => self.wrapped_key()?.content().await?.root_key().await,
+                _ => self.wrapped_key()?.open().await,
             }
         })?;
         self.keep_root_key(root)
@@ -103,10 +103,12 @@ impl ClusterDir {
     /// # Errors
     /// When no controller takes it.
     pub fn unlock(&self, root: &RootKey) -> Result<(), PkiError> {
-        match block_on(async { Ok(socket::exchange(self, Some(root)).await.ok().flatten()) })? {
-            Some(_) => Ok(()),
-            None => Err(PkiError::NobodyWaits),
-        }
+        block_on(async {
+            match socket::exchange(self, Some(root)).await {
+                Ok(Some(_)) => Ok(()),
+                _ => Err(PkiError::NobodyWaits),
+            }
+        })
     }
 
     /// Returns the protection of the root key, without testing it.
@@ -191,7 +193,7 @@ impl ClusterDir {
     /// Reads the root key from its file, and keeps it.
     pub(super) async fn load_root_key(&self) -> Result<RootKey, PkiError> {
         if self.key_files().is_wrapped() {
-            self.keep_root_key(self.wrapped_key()?.content().await?.root_key().await?)
+            self.keep_root_key(self.wrapped_key()?.open().await?)
         } else {
             self.keep_root_key(self.root_key()?)
         }
@@ -203,7 +205,7 @@ impl ClusterDir {
         Ok(self.root.get_or_init(|| root).clone())
     }
 
-    /// Stores the root key anew, unless another process has changed its files since they were `seen`.
+    /// Replaces the stored root key, unless another process has changed its files since they were `seen`.
     pub(super) fn replace_root_key(
         &self,
         seen: KeyFiles,
@@ -231,22 +233,25 @@ impl ClusterDir {
         if refuses_tpm {
             write_public(&self.file(NO_TPM), &[])?;
         } else {
-            self.erase(NO_TPM, None)?;
+            self.replace_file(NO_TPM, None)?;
         }
         if let Some(wrapped) = wrapped {
-            self.erase(WRAPPED_KEY, Some(&serde_json::to_vec_pretty(wrapped).map_err(io::Error::from)?))?;
-            self.erase(KEY, Some(&root.sealer().seal_file(KEY, own)))?;
-            self.erase(ROOT_KEY, None)?;
+            self.replace_file(
+                WRAPPED_KEY,
+                Some(&serde_json::to_vec_pretty(wrapped).map_err(io::Error::from)?),
+            )?;
+            self.replace_file(KEY, Some(&root.sealer().seal_file(KEY, own)))?;
+            self.replace_file(ROOT_KEY, None)?;
         } else {
-            self.erase(ROOT_KEY, Some(format!("{}\n", root.to_text()).as_bytes()))?;
-            self.erase(KEY, Some(own))?;
-            self.erase(WRAPPED_KEY, None)?;
+            self.replace_file(ROOT_KEY, Some(format!("{}\n", root.to_text()).as_bytes()))?;
+            self.replace_file(KEY, Some(own))?;
+            self.replace_file(WRAPPED_KEY, None)?;
         }
         Ok(())
     }
 
     /// Replaces a file atomically with `successor`, or deletes it, and then overwrites its former blocks.
-    fn erase(&self, name: &str, successor: Option<&[u8]>) -> io::Result<()> {
+    fn replace_file(&self, name: &str, successor: Option<&[u8]>) -> io::Result<()> {
         let path = self.file(name);
         let former = File::options().write(true).open(&path);
         if let Some(bytes) = successor {

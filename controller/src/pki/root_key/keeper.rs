@@ -95,7 +95,7 @@ async fn test_forever(dir: &ClusterDir, replica: &Replica, reports: &watch::Send
     }
 }
 
-/// Unwraps the stored key. Wraps it anew if it is in clear text, or if the key service has rotated its key.
+/// Unwraps the stored key. Wraps it if it is in clear text, and rewraps it if the key service has rotated its key.
 async fn maintain(dir: &ClusterDir, seen: KeyFiles, may_wrap: bool) -> Result<(), PkiError> {
     let root = dir.root_key()?;
     let mut service = None;
@@ -117,7 +117,7 @@ async fn maintain(dir: &ClusterDir, seen: KeyFiles, may_wrap: bool) -> Result<()
     let protection = Protection::of_this_server(service, seen.refuses_tpm);
     let Some(wrapped) = protection.wrap(&root, None).await? else { return Ok(()) };
     dir.replace_root_key(seen, &root, Some(&wrapped), seen.refuses_tpm)?;
-    tracing::info!("the root key is wrapped anew");
+    tracing::info!("the root key was wrapped");
     Ok(())
 }
 

@@ -153,6 +153,11 @@ impl WrappedKey {
         RootKeyReport { uses_tpm: self.tpm.is_some(), key_service: self.key_service.clone(), failure: None }
     }
 
+    /// Unwraps the root key.
+    pub(super) async fn open(&self) -> Result<RootKey, PkiError> {
+        self.content().await?.root_key().await
+    }
+
     /// Returns the content, for which it asks the TPM but not the key service.
     pub(super) async fn content(&self) -> Result<Content, PkiError> {
         let mut content = STANDARD.decode(&self.content).map_err(damaged)?;
