@@ -5,7 +5,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, chown};
+use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::time::SystemTime;
 
 use rempart_api::cluster::RootKeyReport;
@@ -116,11 +116,7 @@ impl ClusterDir {
     /// # Errors
     /// When `root.wrapped` cannot be read.
     pub fn protection(&self) -> Result<RootKeyReport, PkiError> {
-        if self.key_files().is_wrapped() {
-            Ok(self.wrapped_key()?.report())
-        } else {
-            Ok(RootKeyReport::default())
-        }
+        if self.key_files().is_wrapped() { self.stored_wrapping() } else { Ok(RootKeyReport::default()) }
     }
 
     /// Returns the `HOST:PORT` of the key service, if the controller connects to one.
@@ -160,7 +156,7 @@ impl ClusterDir {
         };
         let protection = Protection::of_this_server(service, change.refuses_tpm);
         // Only the operator's word lowers the protection, and a missing TPM is not that.
-        if !change.refuses_tpm && (protection.service.is_none() || self.protection()?.uses_tpm) {
+        if !change.refuses_tpm && (protection.service.is_none() || self.stored_wrapping()?.uses_tpm) {
             Tpm::require().map_err(PkiError::WrapWithTpm)?;
         }
         let wrapped = block_on(protection.wrap(&root, None))?;
@@ -169,13 +165,21 @@ impl ClusterDir {
 
     /// Returns the root key under the key service, if there is one. Blocks.
     pub(in crate::pki) fn service_key(&self) -> Result<Option<ServiceKey>, PkiError> {
-        if self.protection()?.key_service.is_none() {
+        if self.stored_wrapping()?.key_service.is_none() {
             return Ok(None);
         }
         Ok(match block_on(self.wrapped_key()?.content())? {
             Content::Service(key) => Some(*key),
             Content::RootKey(_) => None,
         })
+    }
+
+    /// Returns the protection in `root.wrapped`. It still counts while an operator's copy of `root.key` lies beside it.
+    fn stored_wrapping(&self) -> Result<RootKeyReport, PkiError> {
+        match self.key_files().wrapped_at {
+            Some(_) => Ok(self.wrapped_key()?.report()),
+            None => Ok(RootKeyReport::default()),
+        }
     }
 
     pub(super) fn key_files(&self) -> KeyFiles {
@@ -259,7 +263,7 @@ impl ClusterDir {
             write_secret(&staged, bytes)?;
             // Root runs the commands, but the service's account must read the file.
             if rustix::process::geteuid().is_root() {
-                chown(&staged, Some(fs::metadata(self.path())?.uid()), None)?;
+                lchown(&staged, Some(fs::metadata(self.path())?.uid()), None)?;
             }
             fs::rename(&staged, &path)?;
         } else if path.exists() {
