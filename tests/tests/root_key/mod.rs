@@ -69,9 +69,15 @@ async fn restart_locked(cluster: &mut Cluster, id: usize, why: &str) {
     .await;
 }
 
+/// Makes the TPM's tools run one at a time and free their objects, which the kernel's resource manager does for a real TPM.
+const TAKE_TURNS: &str = r#"mkdir bin
+    printf '#!/bin/sh\nexec 9>%s/tpm.lock; flock 9\n/usr/bin/${0##*/} "$@"; s=$?; /usr/bin/tpm2_flushcontext -t; exit $s\n' $PWD >bin/tool
+    chmod +x bin/tool; for name in createprimary create load unseal flushcontext clear; do ln -s tool bin/tpm2_$name; done"#;
+
+/// SoftHSM reads the key as a line of text, so random bytes would sometimes cut it short.
 const SOFTHSM: &str = r#"mkdir tokens; echo "directories.tokendir = $PWD/tokens" >softhsm.conf
     softhsm2-util --init-token --free --label cloud --pin 4321 --so-pin 8765
-    head -c 32 /dev/urandom >aes; softhsm2-util --import aes --aes --token cloud --label root --id 01 --pin 4321
+    printf %032d 7 >aes; softhsm2-util --import aes --aes --token cloud --label root --id 01 --pin 4321
     printf '[pkcs11]\nmodule = "/usr/lib/softhsm/libsofthsm2.so"\ntoken = "cloud"\nkey = "root"\npin = "4321"\n' >hsm.toml"#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -80,7 +86,9 @@ async fn root_key_leaves_the_disk_and_the_kit_always_opens_it() {
     let home = dir.path().join("c");
     let tpm = format!("swtpm:path={}/tpm.sock", home.display());
     let softhsm = format!("{}/softhsm.conf", home.display());
-    let environment = [("TPM2TOOLS_TCTI", tpm.as_str()), ("SOFTHSM2_CONF", &softhsm)];
+    let programs = binary("rempart").unwrap().with_file_name("");
+    let path = format!("{}/bin:{}:{}", home.display(), programs.display(), std::env::var("PATH").unwrap());
+    let environment = [("TPM2TOOLS_TCTI", tpm.as_str()), ("SOFTHSM2_CONF", &softhsm), ("PATH", &path)];
     let mut cluster = Cluster::start_with(&home, 1, &environment).await.unwrap();
     let shell = Shell::of(&cluster);
     let _tpm = shell.spawn(
@@ -88,6 +96,7 @@ async fn root_key_leaves_the_disk_and_the_kit_always_opens_it() {
         "exec swtpm socket --tpm2 --tpmstate dir=. --server type=unixio,path=tpm.sock \
          --ctrl type=unixio,path=tpm.sock.ctrl --flags not-need-init,startup-clear",
     );
+    shell.run(TAKE_TURNS);
     shell.wait_for("tpm2_getrandom --hex 1").await;
     let root = shell.run("cp k1/controller.key own.key; cat k1/root.key");
     let is_on_disk = format!("grep -rqF -e '{root}' k1 c1 || cmp -s own.key k1/controller.key");
@@ -124,6 +133,10 @@ async fn root_key_leaves_the_disk_and_the_kit_always_opens_it() {
             .refuses(&format!("sed s/{edit}/ hsm.toml | key 1 wrap --kit kit --key-service /dev/stdin"), why);
     }
     shell.run("key 1 wrap --kit kit --key-service hsm.toml | grep 'pkcs11:token=cloud.*TPM seals'; mv tokens away; mkdir tokens");
+    // A copy of the key that is put back in an emergency does not make a later command drop the service.
+    shell.run(&format!("(umask 077; echo '{root}' >k1/root.key)"));
+    shell.refuses("key 1 wrap --kit kit", "no token has the label cloud");
+    shell.run("rm k1/root.key");
     restart_locked(&mut cluster, 1, "no token has the label cloud").await;
     shell.run("mv -T away tokens; touch k1/root.wrapped");
     cluster.ready(1).await.unwrap();
