@@ -16,16 +16,16 @@ use rempart_backup_repository::key;
 use rempart_controller::auth::TokenAudience;
 use rempart_controller::backup;
 use rempart_controller::config::{
-    BackupArgs, BackupKey, Cli, Command, InitArgs, JoinArgs, JoinTokenOptions, PROGRAM, TokenArgs, TokenKind,
-    VolumeKey,
+    BackupArgs, BackupKey, Cli, Command, InitArgs, JoinArgs, JoinTokenOptions, PROGRAM, ProtectionOptions,
+    TokenArgs, TokenKind, VolumeKey,
 };
 use rempart_controller::leader::downloads::decompressor;
 use rempart_controller::pki::token::{JoinScope, mint};
-use rempart_controller::pki::{self, ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME, Protection};
+use rempart_controller::pki::{self, ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME};
 use rempart_daemon::log::LogSettings;
 use rempart_daemon::settings::{self, Invocation, SettingsError, Sources};
 use rempart_daemon::{files, log, memory};
-use rempart_key_wrapping::{KeyService, pkcs11};
+use rempart_key_wrapping::pkcs11;
 use rempart_mutual_tls::{Identity, WebTls};
 
 /// Default log filter, unless REMPART_LOG is set. openraft logs its internals, and warns of every heartbeat to an unreachable peer;
@@ -125,7 +125,8 @@ fn init(arguments: &InitArgs) -> anyhow::Result<()> {
             ..NetworkPolicy::initial(false)
         }),
     };
-    let dir = portable_dir(&arguments.dir, arguments.key_service.as_deref(), false)?;
+    let options = ProtectionOptions { key_service: arguments.key_service.clone(), no_tpm: false };
+    let dir = ClusterDir::new(&arguments.dir).protected_by(setup::tested_protection(&options, false)?);
     dir.init(&cluster, arguments.replica_id, FIRST_CERTIFICATE_LIFETIME)?;
     print_line(&format!(
         "cluster {} initialised; {} holds the keys of controller {}\n{}",
@@ -136,17 +137,9 @@ fn init(arguments: &InitArgs) -> anyhow::Result<()> {
     ))
 }
 
-/// Returns a handle that creates a cluster directory without the TPM, because the directory may be meant for another server.
-fn portable_dir(path: &Path, key_service: Option<&Path>, refuses_tpm: bool) -> anyhow::Result<ClusterDir> {
-    let protection =
-        Protection { tpm: None, service: key_service.map(KeyService::read).transpose()?, refuses_tpm };
-    protection.test()?;
-    Ok(ClusterDir::new(path).protected_by(protection))
-}
-
 fn join(dir: &Path, arguments: &JoinArgs) -> anyhow::Result<()> {
-    let protection = &arguments.server.protection;
-    let cluster_dir = portable_dir(dir, protection.key_service.as_deref(), protection.no_tpm)?;
+    let cluster_dir =
+        ClusterDir::new(dir).protected_by(setup::tested_protection(&arguments.server.protection, false)?);
     let token = setup::join_token(arguments)?;
     let timeout = Duration::from_secs(arguments.patience_seconds);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

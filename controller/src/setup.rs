@@ -14,7 +14,7 @@ mod restore;
 mod root_key;
 
 pub(crate) use restore::restore;
-pub(crate) use root_key::root_key;
+pub(crate) use root_key::{root_key, tested_protection};
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -117,7 +117,7 @@ pub(super) fn join(arguments: &JoinArgs) -> anyhow::Result<()> {
 
 /// Tests the protection that the root key will get.
 fn check_protection(preflight: &mut Preflight, server: &ServerOptions) -> Protection {
-    preflight.check_result(root_key::tested_protection(&server.protection)).unwrap_or_default()
+    preflight.check_result(tested_protection(&server.protection, true)).unwrap_or_default()
 }
 
 /// Says what a thief of this server would get.
@@ -201,13 +201,18 @@ fn create_cluster(arguments: &SetupArgs) -> anyhow::Result<()> {
     };
     let dir = ClusterDir::new(CLUSTER_DIR).protected_by(protection);
     dir.init(&cluster, 1, FIRST_CERTIFICATE_LIFETIME)?;
-    let kit = RecoveryKit::new(cluster.cluster_id, region, &dir.root_key()?.sealer());
-    write_secret(&kit_path(cluster.cluster_id), kit.to_file().text.as_bytes())?;
+    if dir.protection()?.is_wrapped() {
+        // A kit on this disk would open the wrapped key for as long as the operator forgets it there.
+        dir.keep_clear_copy()?;
+    } else {
+        let kit = RecoveryKit::new(cluster.cluster_id, region, &dir.root_key()?.sealer());
+        write_secret(&kit_path(cluster.cluster_id), kit.to_file().text.as_bytes())?;
+    }
     let internal = SocketAddr::new(address, INTERNAL_PORT);
     write(server, default_settings(1, internal, public_name.as_deref()), "rempart-controller setup")
 }
 
-/// Returns the file in which `setup` leaves the first recovery kit. That does not count as fetching it, since it is still on a
+/// Returns the file in which `setup` leaves the first recovery kit, unless it wraps the root key. That does not count as fetching it, since it is still on a
 /// controller.
 fn kit_path(cluster: uuid::Uuid) -> PathBuf {
     Path::new("/root").join(RecoveryKit::file_name(cluster))

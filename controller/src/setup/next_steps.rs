@@ -104,10 +104,9 @@ pub(super) fn print_kit_location(kit: &Path) -> anyhow::Result<()> {
         return Ok(());
     }
     print_line(&format!(
-        "\nCopy the recovery kit {0} to a safe place away from these servers, and then run: shred -u {0}\nUntil then, this disk \
-         reveals the root key. Without the kit, no backup can be read after the servers are lost, and a broken TPM keeps its \
-         controller from starting. The control plane backs itself up daily as soon as there is a backup target: rempart status \
-         shows what is missing.",
+        "\nCopy the recovery kit {0} to a safe place away from these servers, and then run: shred -u {0}\nWithout it, no backup \
+         can be read after they are lost. The control plane backs itself up daily as soon as there is a backup target: rempart \
+         status shows what is missing.",
         kit.display()
     ))
 }

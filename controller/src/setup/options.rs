@@ -55,7 +55,7 @@ pub(super) fn check_again(preflight: &mut Preflight, arguments: &SetupArgs, inst
     let is_contradicted = arguments.no_host_uplink && first.is_some_and(|policy| policy.host_uplink);
     same(!is_contradicted, "--no-host-uplink", "run rempart net policy --host-uplink off".to_owned());
     let protection = &arguments.server.protection;
-    let present = ClusterDir::new(&installed.cluster_dir).protection().unwrap_or_default();
+    let present = ClusterDir::new(&installed.cluster_dir).stored_wrapping().unwrap_or_default();
     let wrap = |option: &str| format!("run rempart-controller root-key wrap {option}");
     let service = protection
         .key_service

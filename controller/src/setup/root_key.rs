@@ -1,5 +1,6 @@
 //! `root-key`, and what the other commands say about the root key's protection.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use rempart_backup_repository::key::Identity;
@@ -33,7 +34,10 @@ pub(crate) fn root_key(arguments: RootKeyArgs) -> anyhow::Result<()> {
                 recovery_key,
             })?;
             print_protection(&dir)?;
-            print_secret_files(protection.key_service.iter().chain(&kit))?;
+            let first_kit = super::kit_path(dir.cluster()?.cluster_id);
+            print_secret_files(BTreeSet::from_iter(
+                protection.key_service.iter().chain(&kit).chain([&first_kit]),
+            ))?;
             print_line(
                 "Each controller has a protection of its own, and earlier copies of root.key stay valid.",
             )
@@ -56,10 +60,15 @@ fn recovery_key(kit: &Path) -> anyhow::Result<Identity> {
     Ok(RecoveryKit::read(kit)?.key()?)
 }
 
-/// Returns the protection that the options choose for this server, once it has passed a test.
-pub(super) fn tested_protection(options: &ProtectionOptions) -> anyhow::Result<Protection> {
+/// Returns the protection that the options choose for a new directory, once it has passed a test. Unless that
+/// `is_for_this_server`, it does without the TPM.
+pub(crate) fn tested_protection(
+    options: &ProtectionOptions,
+    is_for_this_server: bool,
+) -> anyhow::Result<Protection> {
     let service = options.key_service.as_deref().map(KeyService::read).transpose()?;
-    let protection = Protection::of_this_server(service, options.no_tpm);
+    let mut protection = Protection::of_this_server(service, options.no_tpm);
+    protection.tpm.take_if(|_| !is_for_this_server);
     protection.test()?;
     Ok(protection)
 }
@@ -68,7 +77,12 @@ pub(super) fn tested_protection(options: &ProtectionOptions) -> anyhow::Result<P
 pub(super) fn print_protection(dir: &ClusterDir) -> anyhow::Result<()> {
     let report = dir.protection()?;
     print_line(&report.describe())?;
-    if !report.is_wrapped() {
+    if dir.awaits_kit() {
+        print_line(
+            "The controller deletes that file once you have fetched the recovery kit, which alone opens the wrapped key if this \
+             server fails. On your own computer, run: ssh root@SERVER rempart cluster recovery-kit --to - > rempart-recovery-kit.toml",
+        )?;
+    } else if !report.is_wrapped() {
         print_line(
             "To protect it, enable a TPM or set up a key service, and run: rempart-controller root-key wrap",
         )?;

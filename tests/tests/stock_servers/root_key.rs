@@ -11,7 +11,9 @@ pub(super) async fn check(servers: &StockServers) {
     servers.on(2, "systemctl stop rempart-agent");
     servers.on(1, "systemctl disable --now rempart-agent; dpkg -i rempart-controller.deb rempart.deb");
     let output = servers.on(1, &format!("rempart-controller setup --no-guests --address {NETWORK}.1"));
-    assert!(output.contains("sealed by the server's TPM"), "{output}");
+    assert!(output.contains("in clear text") && output.contains("once you have fetched"), "{output}");
+    servers.on(1, "! ls /root/rempart-recovery-kit-* && rempart cluster recovery-kit --to /run/kit.toml");
+    servers.wait_on(1, "rempart-controller root-key status | grep 'sealed by'").await;
     servers.log_progress("the controller is set up");
     let is_not_stored = r#"key=$(rempart-controller root-key export); ! grep -rqF -e "$key" /etc /root /var/lib/rempart /var/log"#;
     servers.on(1, is_not_stored);
@@ -22,7 +24,7 @@ pub(super) async fn check(servers: &StockServers) {
         "tpm2_clear; systemctl restart rempart-controller; systemctl show -P StatusText rempart-controller",
     );
     assert!(status.contains("cleared or replaced"), "{status}");
-    servers.on(1, "rempart-controller root-key wrap --kit /root/rempart-recovery-kit-*.toml");
+    servers.on(1, "rempart-controller root-key wrap --kit /run/kit.toml");
     servers.wait_on(1, "rempart hosts").await;
     servers.log_progress("the key is rewrapped");
 

@@ -119,6 +119,21 @@ impl ClusterDir {
         if self.key_files().is_wrapped() { self.stored_wrapping() } else { Ok(RootKeyReport::default()) }
     }
 
+    /// Keeps a wrapped root key in clear text too, until an operator has fetched the recovery kit. A broken TPM could otherwise end a
+    /// new cluster.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn keep_clear_copy(&self) -> Result<(), PkiError> {
+        Ok(self.replace_file(ROOT_KEY, Some(format!("{}\n", self.root_key()?.to_text()).as_bytes()))?)
+    }
+
+    /// Returns whether the key is in clear text only until an operator has fetched the recovery kit.
+    pub fn awaits_kit(&self) -> bool {
+        let files = self.key_files();
+        files.has_clear_key && files.wrapped_at.is_some()
+    }
+
     /// Returns the `HOST:PORT` of the key service, if the controller connects to one.
     pub fn key_service_endpoint(&self) -> Option<String> {
         self.wrapped_key().ok()?.endpoint
@@ -174,8 +189,11 @@ impl ClusterDir {
         })
     }
 
-    /// Returns the protection in `root.wrapped`. It still counts while an operator's copy of `root.key` lies beside it.
-    fn stored_wrapping(&self) -> Result<RootKeyReport, PkiError> {
+    /// Returns the protection in `root.wrapped`. It still counts while a copy of `root.key` lies beside it.
+    ///
+    /// # Errors
+    /// When that file cannot be read.
+    pub fn stored_wrapping(&self) -> Result<RootKeyReport, PkiError> {
         match self.key_files().wrapped_at {
             Some(_) => Ok(self.wrapped_key()?.report()),
             None => Ok(RootKeyReport::default()),

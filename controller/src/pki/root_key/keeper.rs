@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use rempart_api::cluster::RootKeyReport;
 use rempart_daemon::systemd::{self, NotifyState};
-use rempart_key_wrapping::WrapError;
 use rempart_model::ClusterVersion;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
@@ -16,7 +15,7 @@ use crate::pki::{ClusterDir, PkiError};
 use crate::replica::Replica;
 
 const TEST_INTERVAL: Duration = Duration::from_secs(3600);
-/// The pause after a failure that does not come from the TPM or the key service.
+/// The pause after a failure for which no start is waiting.
 const FAILURE_PAUSE: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -81,7 +80,8 @@ async fn test_forever(dir: &ClusterDir, replica: &Replica, reports: &watch::Send
         let outcome = maintain(dir, seen.0, seen.1).await;
         let pause = match &outcome {
             Ok(()) => Some(TEST_INTERVAL),
-            Err(error) => error.cause().map_or(Some(FAILURE_PAUSE), WrapError::retry_after),
+            Err(error) if error.cause().is_some_and(|cause| cause.retry_after().is_none()) => None,
+            Err(_) => Some(FAILURE_PAUSE),
         };
         let failure =
             outcome.err().map(|error| error.cause().map_or_else(|| error.to_string(), ToString::to_string));
@@ -107,8 +107,9 @@ async fn maintain(dir: &ClusterDir, seen: KeyFiles, may_wrap: bool) -> Result<()
             has_rotated = key.has_rotated(&root).await.map_err(PkiError::Wrap)?;
             service = Some(key.service);
         }
-        // A key in clear text beside a wrapped one that works is left from a crash or an emergency.
-        if !has_rotated && !seen.has_clear_key {
+        // A key in clear text beside a wrapped one that works is left from `setup`, a crash or an emergency.
+        let needs_writing = if seen.has_clear_key { may_wrap } else { has_rotated };
+        if !needs_writing {
             return Ok(());
         }
     } else if !may_wrap {
