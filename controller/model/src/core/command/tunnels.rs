@@ -44,6 +44,13 @@ impl TunnelState {
     }
 }
 
+impl super::network::HostUplink {
+    /// Returns the public keys of the host's tunnels.
+    pub(crate) fn tunnel_keys(&self) -> impl Iterator<Item = (&KeyGeneration, &String)> {
+        self.tunnels.iter().flat_map(|report| &report.keys)
+    }
+}
+
 /// A host's part in the encryption, as its agent reports it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

@@ -74,8 +74,8 @@ impl State {
         let address = network.map(|network| network.tunnel_address);
         let is_taken =
             self.tunnel_hosts().filter(|(name, ..)| *name != host).any(|(_, other_address, other)| {
-                keys_of(&other.uplink).any(|(_, key)| {
-                    Some(other_address) == address || keys_of(uplink).any(|(_, own)| own == key)
+                other.uplink.tunnel_keys().any(|(_, key)| {
+                    Some(other_address) == address || uplink.tunnel_keys().any(|(_, own)| own == key)
                 })
             });
         let mut accepted = uplink.clone();
@@ -93,7 +93,7 @@ impl State {
         }
         let mut peers = Vec::new();
         for (name, address, host) in self.tunnel_hosts() {
-            let keys = keys_of(&host.uplink).map(|(generation, key)| (*generation, key.as_str()));
+            let keys = host.uplink.tunnel_keys().map(|(generation, key)| (*generation, key.as_str()));
             peers.push(TunnelPeer { name, address, keys: keys.collect() });
         }
         Some(TunnelOrder { stage, probe: probe_id(stage, &peers).unwrap_or_default(), peers })
@@ -202,7 +202,7 @@ impl State {
             let failures = report.map(|report| failures_among(&report.failures, is_reachable));
             all.insert(name.to_owned(), failures.unwrap_or_default());
         }
-        let holders = self.tunnel_hosts().filter(|(_, _, host)| keys_of(&host.uplink).next().is_some());
+        let holders = self.tunnel_hosts().filter(|(_, _, host)| host.uplink.tunnel_keys().next().is_some());
         let holders = BTreeMap::from_iter(holders.map(|(name, address, _)| (address, name)));
         for (name, address, _) in self.tunnel_hosts() {
             if let Some(holder) = holders.get(&address).filter(|holder| **holder != name) {
@@ -224,10 +224,6 @@ impl TunnelStage {
     pub(super) fn leads_to_encryption(self) -> bool {
         self.next.unwrap_or(self.active) != CLEAR_TEXT
     }
-}
-
-fn keys_of(uplink: &HostUplink) -> impl Iterator<Item = (&KeyGeneration, &String)> {
-    uplink.tunnels.iter().flat_map(|report| &report.keys)
 }
 
 fn probe_id(stage: TunnelStage, peers: &[TunnelPeer<'_>]) -> Option<u64> {
