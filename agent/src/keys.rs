@@ -4,17 +4,15 @@
 //! them. Keys are held only in memory, so a restarted agent has none.
 //!
 //! Invariant: a key never appears in the ledger, a log, a program's arguments or a file on disk. The exception is the key of a TPM's
-//! saved state: it protects the storage pool's copies, and is stored beside this host's own, unencrypted one (`disk::tpm`).
+//! saved state: it protects the storage pool's copies, and is stored beside this host's own one if that is not encrypted (`disk::tpm`).
 
+use crate::memory_file::MemoryFile;
 use parking_lot::Mutex;
 use rempart_backup_repository::key::Identity;
 use rempart_proto::agent::v1::GivenKey;
-use rustix::fs::{MemfdFlags, memfd_create};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs::File;
-use std::io::{self, Write as _};
-use std::os::fd::AsRawFd as _;
+use std::io;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -49,21 +47,18 @@ impl VolumeKey {
 
     /// Exposes the key to a child process through an in-memory file.
     pub fn lend(&self) -> io::Result<LentKey> {
-        // The descriptor is not inherited: the child opens it by its `/proc` path.
-        let mut file = File::from(memfd_create("key", MemfdFlags::CLOEXEC)?);
-        file.write_all(self.0.as_bytes())?;
-        Ok(LentKey(file))
+        MemoryFile::with(self.0.as_bytes()).map(LentKey)
     }
 }
 
 /// A key in a memfd, which is closed on drop.
 #[derive(Debug)]
-pub struct LentKey(File);
+pub struct LentKey(MemoryFile);
 
 impl LentKey {
     /// Returns the definition of a QEMU secret object that reads the key.
     pub fn object(&self, id: &str) -> String {
-        format!("secret,id={id},file=/proc/{}/fd/{}", std::process::id(), self.0.as_raw_fd())
+        format!("secret,id={id},file={}", self.0.path().display())
     }
 }
 

@@ -28,6 +28,7 @@ pub mod keys;
 pub mod layout;
 pub mod ledger;
 pub mod memory;
+mod memory_file;
 pub mod migration;
 pub mod networks;
 pub mod orphans;

@@ -8,6 +8,7 @@ use super::restore::BackupSource;
 use super::saved_variables::{SavePoint, SavedVariables};
 use super::tool_image::ToolImage;
 use super::tpm::{self, Tpms};
+use super::volume_path::VolumePath;
 use super::volumes::Volumes;
 use super::{
     DiskError, GuestFiles, ImageCache, VolumeOrigin, VolumeStore, capture, seed, uefi_variables, usage,
@@ -155,11 +156,18 @@ impl ImageCache for LocalDisks {
     }
 
     fn create_capture(&self, volume: Uuid, image: Uuid) -> Result<(), DiskError> {
-        capture::create(&self.volumes.driver(volume)?.open()?, &self.volumes.data.capture_file(volume, image))
+        let (driver, path) = (self.volumes.driver(volume)?, &self.volumes.data.capture_file(volume, image));
+        let size_bytes = driver.reload()?.map_or(0, |metadata| metadata.virtual_size_bytes);
+        capture::create(
+            &driver.open()?,
+            size_bytes,
+            VolumePath { path, key: self.volumes.keys.of(volume).as_ref() },
+        )
     }
 
     fn send_capture(&self, volume: Uuid, epoch: u64, image: Uuid) -> Result<(), DiskError> {
-        self.source.deposit(&self.volumes.data.capture_file(volume, image), volume, epoch, image)
+        let (path, key) = (&self.volumes.data.capture_file(volume, image), self.volumes.keys.of(volume));
+        self.source.deposit(VolumePath { path, key: key.as_ref() }, volume, epoch, image)
     }
 
     fn drop_capture(&self, volume: Uuid, image: Uuid) -> Result<(), DiskError> {

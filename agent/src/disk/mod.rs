@@ -22,6 +22,7 @@ pub mod driver;
 pub mod fetch;
 pub mod image;
 pub mod local;
+mod luks;
 pub mod nbd;
 pub mod overlay;
 pub mod pool;

@@ -10,6 +10,7 @@
 use super::DiskError;
 use super::volume::{self, ToolLimits};
 use super::volume_path::VolumePath;
+use crate::desired::ImageFormat;
 use crate::durable;
 use crate::layout::{merged_overlay_file, overlay_file};
 use std::fs::{self, OpenOptions};
@@ -32,13 +33,8 @@ pub fn exists(file: &Path) -> bool {
 pub fn create(base: VolumePath<'_>) -> Result<(), DiskError> {
     let missing = || DiskError::at(base.path)(io::ErrorKind::NotFound.into());
     let size_bytes = volume::read(base.path)?.ok_or_else(missing)?.virtual_size_bytes;
-    let mut command = volume::qemu_img("create");
-    // A guest may have the volume open, so qemu-img must not.
-    command.args(["-u", "-f", "qcow2", "-F", "qcow2", "-b"]).arg(base.path);
-    let _key_guard = base.encrypt(&mut command)?;
-    volume::write_new(&overlay_file(base.path), |unfinished| {
-        volume::run("create", command.arg(unfinished).arg(size_bytes.to_string()), ToolLimits::CREATE)
-    })
+    let overlay = overlay_file(base.path);
+    volume::create(VolumePath { path: &overlay, ..base }, size_bytes, Some((base.path, ImageFormat::Qcow2)))
 }
 
 /// Commits the overlay of a volume that no guest has open, if it has one.

@@ -3,12 +3,22 @@
 use std::fs::Permissions;
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
 /// Creates a directory that only this user can read. It is deleted on drop.
 pub(super) fn directory() -> io::Result<TempDir> {
-    tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir()
+    directory_in(&std::env::temp_dir())
+}
+
+/// Like [`directory`], for small files that must never reach a disk.
+pub(super) fn directory_in_memory() -> io::Result<TempDir> {
+    directory_in(Path::new("/dev/shm"))
+}
+
+fn directory_in(parent: &Path) -> io::Result<TempDir> {
+    tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir_in(parent)
 }
 
 /// Runs a program, and returns its standard output.

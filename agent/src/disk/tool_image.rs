@@ -55,6 +55,12 @@ impl ToolImage {
         Self::new(options, "file.key-secret", Some(key))
     }
 
+    /// Describes the bytes in a LUKS container.
+    pub(super) fn container(container: &Path, key: &VolumeKey) -> Self {
+        let options = format!("driver=luks,file.driver=file,file.filename={}", escape(container));
+        Self::new(options, "key-secret", Some(key))
+    }
+
     /// Describes an RBD image, which has a LUKS header if there is a `key`.
     pub(super) fn rbd(pool: &CephPool, image: &str, key: Option<&VolumeKey>) -> Self {
         let (format, config) = (if key.is_some() { "luks" } else { "raw" }, escape(&pool.config_file()));
@@ -93,11 +99,7 @@ impl ToolImage {
 }
 
 /// Gives `command` a key as the secret object `id`.
-pub(super) fn lend(
-    key: Option<&VolumeKey>,
-    command: &mut Command,
-    id: &str,
-) -> Result<Option<LentKey>, DiskError> {
+fn lend(key: Option<&VolumeKey>, command: &mut Command, id: &str) -> Result<Option<LentKey>, DiskError> {
     let lent = key.map(VolumeKey::lend).transpose().map_err(DiskError::at(Path::new("memfd")))?;
     if let Some(lent) = &lent {
         command.args(["--object", &lent.object(id)]);

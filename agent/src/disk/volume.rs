@@ -1,4 +1,4 @@
-//! Volume files: always qcow2, always with an explicit format, created and grown by qemu-img under resource limits.
+//! Volume files: always qcow2, always with an explicit format, changed by qemu-img under resource limits.
 //!
 //! A guest never writes qcow2 metadata (QEMU does, on its behalf), so a volume file's header is trusted whatever the guest writes to
 //! its disk. qemu-img sees only paths made of UUIDs and digests.
@@ -7,14 +7,16 @@
 //! be writing is never resized (`plan` ensures this; QEMU's image lock is the last line of defence); other users of the host cannot
 //! read a volume file (its path is visible to all in QEMU's arguments).
 
+use super::tool_image::ToolImage;
 use super::volume_path::VolumePath;
-use super::{DiskError, snapshots};
+use super::{DiskError, luks, snapshots};
 use crate::desired::ImageFormat;
 use crate::durable;
 use rempart_image_format::{HEADER_WINDOW_BYTES, Header};
 use rustix::fs::{CWD, MemfdFlags, RenameFlags, memfd_create, renameat_with};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek as _};
 use std::os::unix::fs::OpenOptionsExt;
@@ -29,10 +31,6 @@ mod tests;
 
 const TOOL_ADDRESS_SPACE_BYTES: u64 = 2 << 30;
 const TOOL_OUTPUT_BYTES: u64 = 4096;
-/// A spurious error: QEMU benchmarks the CPU before it writes a LUKS header, and fails if the kernel happened to account no time for
-/// that.
-const LUKS_TOO_QUICK: &str = "Unable to get accurate CPU usage";
-const LUKS_TRIES: u32 = 8;
 const POLL_FIRST: Duration = Duration::from_millis(2);
 const POLL_SLOWEST: Duration = Duration::from_millis(50);
 
@@ -48,9 +46,6 @@ pub(super) struct ToolLimits {
 impl ToolLimits {
     /// For work on metadata alone.
     pub(super) const SHORT: ToolLimits = ToolLimits { time: Duration::from_secs(60), cpu_s: 30 };
-    /// For a new image. QEMU benchmarks the CPU for several seconds of CPU time before it writes a LUKS header, which takes minutes
-    /// on a busy host.
-    pub(super) const CREATE: ToolLimits = ToolLimits { time: Duration::from_secs(600), cpu_s: 120 };
     /// For work on all of a disk's tables, but none of its data.
     pub(super) const TABLES: ToolLimits = ToolLimits { time: Duration::from_secs(300), cpu_s: 120 };
     /// For work that may copy all of a volume's data.
@@ -98,15 +93,39 @@ pub fn create<'a>(
     base: Option<(&Path, ImageFormat)>,
 ) -> Result<(), DiskError> {
     let target = target.into();
+    write_new(target.path, |unfinished| format(VolumePath { path: unfinished, ..target }, size_bytes, base))
+}
+
+/// Makes an empty file a qcow2 disk without data of its own. It does not open `backing`, which a guest may have open.
+pub(super) fn format(
+    file: VolumePath<'_>,
+    size_bytes: u64,
+    backing: Option<(&Path, ImageFormat)>,
+) -> Result<(), DiskError> {
     let mut command = qemu_img("create");
-    command.args(["-f", "qcow2"]);
-    let _key_guard = target.encrypt(&mut command)?;
-    if let Some((base, format)) = base {
-        command.args(["-F", format.name(), "-b"]).arg(base);
+    if let Some((path, format)) = backing {
+        std::fs::metadata(path).map_err(DiskError::at(path))?;
+        command.args(["-u", "-F", format.name(), "-b"]).arg(path);
     }
-    write_new(target.path, |unfinished| {
-        run("create", command.arg(unfinished).arg(size_bytes.to_string()), ToolLimits::CREATE)
-    })
+    match file.key {
+        Some(key) => {
+            let write = || {
+                luks::write_qcow2(&OpenOptions::new().write(true).open(file.path)?, key, size_bytes, backing)
+            };
+            write().map_err(DiskError::at(file.path))
+        }
+        None => {
+            command.args(["-f", "qcow2"]).arg(file.path).arg(size_bytes.to_string());
+            run("create", &mut command, ToolLimits::TABLES)
+        }
+    }
+}
+
+/// Copies `source` to the start of the existing disk `target`, with further `options` of `qemu-img convert`.
+pub(super) fn convert(source: &ToolImage, target: &ToolImage, options: &[&OsStr]) -> Result<(), DiskError> {
+    let mut command = qemu_img("convert");
+    let _key_guards = (source.add_to(command.args(options))?, target.add_as_target(&mut command)?);
+    run("convert", &mut command, ToolLimits::COPY)
 }
 
 /// Lets `write` fill a temporary file, which then becomes the file at `path`. A failure leaves neither file behind.
@@ -185,26 +204,6 @@ pub(super) fn bare_qemu_img(verb: &str) -> Command {
 
 /// Runs qemu-img with limits on time, CPU and memory. Its error output is meant for operators.
 pub(super) fn run(verb: &'static str, command: &mut Command, bounds: ToolLimits) -> Result<(), DiskError> {
-    run_with_cleanup(verb, command, bounds, || Ok(()))
-}
-
-/// Like [`run`]. Calls `clean_up` before it repeats a run that failed spuriously.
-pub(super) fn run_with_cleanup(
-    verb: &'static str,
-    command: &mut Command,
-    bounds: ToolLimits,
-    clean_up: impl Fn() -> Result<(), DiskError>,
-) -> Result<(), DiskError> {
-    for _ in 1..LUKS_TRIES {
-        match run_once(verb, command, bounds) {
-            Err(DiskError::Tool { cause, .. }) if cause.contains(LUKS_TOO_QUICK) => clean_up()?,
-            done => return done,
-        }
-    }
-    run_once(verb, command, bounds)
-}
-
-fn run_once(verb: &'static str, command: &mut Command, bounds: ToolLimits) -> Result<(), DiskError> {
     let failed = |cause: String| DiskError::Tool { verb, cause };
     let mut child = command
         .current_dir("/")

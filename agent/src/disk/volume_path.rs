@@ -1,7 +1,7 @@
-//! Command-line options with which QEMU's tools open and create a volume file: an explicit format, and the key if it is encrypted.
+//! Command-line options with which QEMU's tools open a volume file: an explicit format, and the key if it is encrypted.
 
 use super::DiskError;
-use super::tool_image::{ToolImage, lend};
+use super::tool_image::ToolImage;
 use crate::keys::{LentKey, VolumeKey};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -32,15 +32,5 @@ impl VolumePath<'_> {
     /// until the command exits.
     pub(crate) fn open(self, command: &mut Command, options: &str) -> Result<Option<LentKey>, DiskError> {
         ToolImage::qcow2(self).with_options(options).add_to(command)
-    }
-
-    /// Adds the arguments that make `command` encrypt the file it creates. Keep the result alive as for [`VolumePath::open`].
-    pub(crate) fn encrypt(self, command: &mut Command) -> Result<Option<LentKey>, DiskError> {
-        let lent = lend(self.key, command, "new")?;
-        if lent.is_some() {
-            // The key is random, so it needs no key stretching.
-            command.args(["-o", "encrypt.format=luks,encrypt.key-secret=new,encrypt.iter-time=10"]);
-        }
-        Ok(lent)
     }
 }

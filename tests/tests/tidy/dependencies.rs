@@ -22,6 +22,7 @@ const CRATES: &[(&str, &[&str])] = &[
     // The API and the model are for its tests only: they simulate the garbage collector against the real state machine.
     ("rempart-backup-repository", &["rempart-api", "rempart-model", "rempart-outbound"]),
     ("rempart-outbound", &[]),
+    ("rempart-luks", &[]),
     ("rempart-key-wrapping", &["rempart-tls-verifier"]),
     ("rempart-decompress", &[]),
     ("rempart-foreign-vm", &[]),
@@ -55,6 +56,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "rempart-mutual-tls",
             "rempart-image-format",
             "rempart-key-wrapping",
+            "rempart-luks",
             "rempart-mcp",
             "rempart-model",
             "rempart-outbound",
@@ -73,6 +75,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "rempart-daemon",
             "rempart-mutual-tls",
             "rempart-image-format",
+            "rempart-luks",
             "rempart-nbd",
             "rempart-net",
             "rempart-proto",

@@ -83,6 +83,7 @@ pub(crate) const AGENT: LayeredFolder = LayeredFolder::ordered(
         "stop",
         "memory",
         "layout",
+        "memory_file",
         "keys",
         "firmware",
         "serial_log",

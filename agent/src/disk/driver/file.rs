@@ -55,16 +55,26 @@ impl FileVolume {
         self.file_bitmaps().remove_all().map_err(DiskError::at(&self.file))
     }
 
-    fn copy(&self, source: &ToolImage, base: Option<&BaseImage>, size_bytes: u64) -> Result<(), DiskError> {
+    /// Creates the file with `size_bytes` of `source`, which tools show with at most `visible_bytes`.
+    fn copy(
+        &self,
+        source: &ToolImage,
+        visible_bytes: u64,
+        base: Option<&BaseImage>,
+        size_bytes: u64,
+    ) -> Result<(), DiskError> {
+        let base = base.filter(|_| !self.is_pooled()).map(|base| (&*base.file, base.blob.format));
         volume::write_new(&self.file, |unfinished| {
-            let mut command = volume::qemu_img("convert");
-            command.args(["-O", "qcow2"]);
-            if let Some(BaseImage { file, blob }) = base.filter(|_| !self.is_pooled()) {
-                command.args(["-F", blob.format.name(), "-B"]).arg(file);
+            volume::format(self.at(unfinished), size_bytes.max(visible_bytes), base)?;
+            // Either option makes qemu-img skip the ranges that the source has never written.
+            let options = match base {
+                Some((file, _)) => vec!["-B".as_ref(), file.as_os_str()],
+                None => vec!["--target-is-zero".as_ref()],
+            };
+            volume::convert(source, &ToolImage::qcow2(self.at(unfinished)), &options)?;
+            if visible_bytes <= size_bytes {
+                return Ok(());
             }
-            let _key_guards = (source.add_to(&mut command)?, self.at(unfinished).encrypt(&mut command)?);
-            volume::run("convert", command.arg(unfinished), ToolLimits::COPY)?;
-            // The copy has the source's size.
             let mut command = volume::qemu_img("resize");
             let _key_guard = self.at(unfinished).open(command.arg("--shrink"), "")?;
             volume::run("resize", command.arg(size_bytes.to_string()), ToolLimits::TABLES)
@@ -109,12 +119,14 @@ impl VolumeDriver for FileVolume {
         match content {
             VolumeContent::Blank => volume::create(self.at(&self.file), size_bytes, None),
             VolumeContent::Image(BaseImage { file, blob }) if self.is_pooled() => {
-                self.copy(&ToolImage::base(file, blob.format), None, size_bytes)
+                self.copy(&ToolImage::base(file, blob.format), blob.virtual_size_bytes, None, size_bytes)
             }
             VolumeContent::Image(BaseImage { file, blob }) => {
                 volume::create(self.at(&self.file), size_bytes, Some((file, blob.format)))
             }
-            VolumeContent::Copy { source, base, .. } => self.copy(source, base, size_bytes),
+            VolumeContent::Copy { source, visible_bytes, base } => {
+                self.copy(source, visible_bytes, base, size_bytes)
+            }
             VolumeContent::Restore(write) => self.restore(write, size_bytes),
         }
     }

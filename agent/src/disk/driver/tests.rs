@@ -6,6 +6,7 @@ use super::*;
 use crate::desired::{Digest, ImageFormat, VolumePool};
 use crate::disk::nbd::NbdWriter;
 use crate::disk::snapshot_reader::SnapshotReader;
+use crate::disk::volume_path::VolumePath;
 use crate::disk::volumes::Volumes;
 use crate::disk::{capture, volume};
 use crate::keys::{VolumeKey, VolumeKeys};
@@ -158,14 +159,15 @@ impl Storage {
         let view = driver.open_snapshot(SNAPSHOTS[0]).unwrap();
         let content =
             VolumeContent::Copy { source: &view.image, visible_bytes: view.visible_bytes, base: Some(&base) };
-        let (_, copy) = self.create(16, content);
+        let (uid, copy) = self.create(16, content);
         driver.delete().unwrap();
         io(&*copy, "read -P 7 0 1M; read -P 1 9M 1M");
-        if !self.encrypted {
-            let file = self.volumes.data.captures_dir().join("copy");
-            capture::create(&copy.open().unwrap(), &file).unwrap();
-            tool_io(&ToolImage::qcow2((&file).into()), "read -P 7 0 1M; read -P 1 9M 1M");
-        }
+        let path = &self.volumes.data.captures_dir().join("copy");
+        let key = self.volumes.keys.of(uid);
+        capture::create(&copy.open().unwrap(), 16 * MIB, VolumePath { path, key: key.as_ref() }).unwrap();
+        let captured = key
+            .map_or(ToolImage::qcow2(path.into()), |key| ToolImage::upload(path, ImageFormat::Qcow2, &key));
+        tool_io(&captured, "read -P 7 0 1M; read -P 1 9M 1M");
         copy.delete().unwrap();
     }
 

@@ -148,17 +148,6 @@ fn guest_data_is_never_parsed_as_a_header() {
 }
 
 #[test]
-fn qemu_img_is_retried_only_after_a_cpu_timing_failure() {
-    for (message, works) in [(LUKS_TOO_QUICK, true), ("No space left on device", false)] {
-        let temp = tempfile::tempdir().unwrap();
-        let mut fails_once = Command::new("sh");
-        fails_once.args(["-c", r#"[ -e "$0" ] || { touch "$0"; echo "$1" >&2; exit 1; }"#]);
-        fails_once.arg(temp.path().join("ran")).arg(message);
-        assert_eq!(run("create", &mut fails_once, ToolLimits::SHORT).is_ok(), works, "{message}");
-    }
-}
-
-#[test]
 fn failed_creation_leaves_no_file() {
     let dir = tempfile::tempdir().unwrap();
     let missing_image = dir.path().join("missing.qcow2");

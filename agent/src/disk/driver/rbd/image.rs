@@ -4,6 +4,7 @@ use crate::disk::DiskError;
 use crate::disk::tool_image::ToolImage;
 use crate::disk::volume::{self, ToolLimits};
 use rempart_ceph::{CephError, CephPool, ImageInfo, ImageSnapshot};
+use std::ffi::OsStr;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -81,11 +82,9 @@ impl RbdImage<'_> {
 
 /// Copies `source` to the start of the empty disk `target`.
 pub(super) fn copy(source: &ToolImage, target: &ToolImage, reads_zeroes: bool) -> Result<(), DiskError> {
-    let mut command = volume::qemu_img("convert");
     // Without a cache mode, qemu-img would not flush.
-    command.args(["-t", "none", "-W"]).args(reads_zeroes.then_some("--target-is-zero"));
-    let _key_guards = (source.add_to(&mut command)?, target.add_as_target(&mut command)?);
-    volume::run("convert", &mut command, ToolLimits::COPY)
+    let options = ["-t", "none", "-W"].into_iter().chain(reads_zeroes.then_some("--target-is-zero"));
+    volume::convert(source, target, &Vec::from_iter(options.map(OsStr::new)))
 }
 
 /// Extends extents to whole objects, merges them, and converts them to offsets behind a header. Ceph's exact extents depend on how

@@ -1,32 +1,25 @@
 //! QEMU's LUKS format on an RBD image. The image's metadata records the size of the header, so that observing it needs no key, and
 //! a guest cannot make its plain volume look encrypted.
 
-use super::image::RbdImage;
-use crate::disk::DiskError;
-use crate::disk::tool_image::lend;
-use crate::disk::volume::{self, ToolLimits};
+use super::image::{self, RbdImage};
+use crate::desired::ImageFormat;
+use crate::disk::tool_image::ToolImage;
+use crate::disk::{DiskError, luks};
 use crate::keys::VolumeKey;
+use crate::memory_file::MemoryFile;
 use rempart_ceph::ImageInfo;
+use std::path::Path;
 
 const HEADER_KEY: &str = "rempart.luks-header-bytes";
 
 /// Creates an encrypted image for a disk of `size_bytes`. Ranges that were never written read as random bytes.
 pub(super) fn create(image: &RbdImage<'_>, size_bytes: u64, key: &VolumeKey) -> Result<(), DiskError> {
-    let RbdImage { pool, name } = image;
-    let config = pool.config_file().to_string_lossy().replace('\\', r"\\").replace(':', r"\:");
-    let mut command = volume::qemu_img("create");
-    let _key_guard = lend(Some(key), &mut command, "new")?;
-    // The key is random, so it needs no key stretching.
-    command.args(["-f", "luks", "-o", "key-secret=new,iter-time=10"]);
-    command.arg(format!(
-        "rbd:{}/{name}:id={}:conf={config}:rbd_default_features=layering",
-        pool.pool, pool.user
-    ));
-    volume::run_with_cleanup("create", command.arg(size_bytes.to_string()), ToolLimits::CREATE, || {
-        Ok(image.remove()?)
-    })?;
-    let header_bytes = image.info()?.map_or(0, |info| info.size_bytes.saturating_sub(size_bytes));
-    Ok(image.rbd(&["image-meta", "set", name, HEADER_KEY, &header_bytes.to_string()])?)
+    let header = luks::raw_header(key).and_then(|header| MemoryFile::with(&header));
+    let header = header.map_err(DiskError::at(Path::new("memfd")))?;
+    image.create(size_bytes + u64::from(luks::HEADER_BYTES))?;
+    let raw = ToolImage::rbd(image.pool, &image.name, None);
+    image::copy(&ToolImage::base(&header.path(), ImageFormat::Raw), &raw, true)?;
+    Ok(image.rbd(&["image-meta", "set", &image.name, HEADER_KEY, &luks::HEADER_BYTES.to_string()])?)
 }
 
 /// Returns the size of an image's LUKS header; 0 if it is not encrypted.
