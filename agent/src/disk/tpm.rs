@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   saved copy, with the volume ── check_out, before each start ──> working copy, in libvirt's directory
-//!   (encrypted)                 <───── save_changes, each second ─── (swtpm writes it)
+//!   (encrypted)                 <───── save_changes, each second ─── (swtpm writes it, encrypted if the volume is)
 //! ```
 //!
 //! Each check-out puts a new lease id into both copies. While they agree, the working copy is the newer one. A rollback, another
@@ -22,6 +22,7 @@ use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 use working_copy::{Lease, WorkingCopy};
 
+mod encrypted_file;
 mod manufacture;
 mod saved_copy;
 pub(crate) mod working_copy;
@@ -48,7 +49,13 @@ pub struct Tpms<'a> {
 
 impl Tpms<'_> {
     /// Gives a guest that is off the newest state of its boot volume's TPM. Manufactures a TPM unless one `exists`.
-    pub(crate) fn check_out(self, guest: Uuid, volume: Uuid, exists: bool) -> Result<(), DiskError> {
+    pub(crate) fn check_out(
+        self,
+        guest: Uuid,
+        volume: Uuid,
+        exists: bool,
+        is_encrypted: bool,
+    ) -> Result<(), DiskError> {
         let working = self.lock(guest)?;
         let run_dir = self.volumes.data.run_dir(guest);
         let mut state = match self.newest(volume, Some(&working))? {
@@ -56,7 +63,11 @@ impl Tpms<'_> {
             None if exists || self.has_saved_copy(volume)? => return Err(DiskError::TpmLost(volume)),
             None => TpmState::new(&manufacture::new_tpm().map_err(DiskError::TpmNotCreated)?, String::new()),
         };
-        let file = state.file().ok_or(DiskError::TpmLost(volume))?;
+        let key = self.key(volume)?;
+        let mut file = state.file().ok_or(DiskError::TpmLost(volume))?;
+        if is_encrypted {
+            file = encrypted_file::encrypt(&file, &key).ok_or(DiskError::TpmNotEncrypted(volume))?;
+        }
         // The saved copy is written first, so it has the newest state if the agent crashes below.
         let id = Uuid::now_v7();
         self.write(volume, None, &SavedCopy { lease: Some(id), state: state.clone() })?;
@@ -70,7 +81,8 @@ impl Tpms<'_> {
             }
         }
         state.uefi_variables = uefi_variables::read(&run_dir).map_err(DiskError::at(&run_dir))?;
-        let lease = Lease { id, volume, key: self.key(volume)?.text().to_owned(), saved: String::new() };
+        let key = if is_encrypted { String::new() } else { key.text().to_owned() };
+        let lease = Lease { id, volume, key, saved: String::new() };
         // A new TPM has been saved without variables so far.
         self.save(&working, lease, state)
     }
@@ -86,7 +98,10 @@ impl Tpms<'_> {
             return Ok(());
         }
         let working = self.lock(guest)?;
-        let Some((lease, state)) = working.read()? else { return Ok(()) };
+        let Some(lease) = working.lease()? else { return Ok(()) };
+        // After a restart of the agent, the changes to an encrypted copy wait in it until a controller has sent the key.
+        let Some(key) = self.volumes.keys.of_tpm(lease.volume) else { return Ok(()) };
+        let Some(state) = working.read(&key)? else { return Ok(()) };
         if state.digest() == lease.saved
             || !owns(lease.volume)
             || self.volumes.driver(lease.volume)?.reload()?.is_none()
@@ -159,8 +174,9 @@ impl Tpms<'_> {
     ) -> Result<Option<TpmState>, DiskError> {
         let saved = self.read(volume, None)?;
         for copy in working {
-            if let Some((lease, state)) = copy.read()?.filter(|(lease, _)| lease.volume == volume)
+            if let Some(lease) = copy.lease()?.filter(|lease| lease.volume == volume)
                 && saved.as_ref().is_none_or(|saved| saved.lease == Some(lease.id))
+                && let Some(state) = copy.read(&self.key(volume)?)?
             {
                 return Ok(Some(state.or_variables_of(saved)));
             }

@@ -35,8 +35,18 @@ impl Executor {
         let instance = instance.filter(|instance| instance.is_windows() && instance.rescue.is_none());
         let volume = instance.and_then(|instance| instance.volumes().next());
         let Some((volume, tpms)) = volume.zip(self.disks.tpms()) else { return Ok(()) };
-        tpms.check_out(guest, volume, has_tpm(&ledger, volume))?;
+        tpms.check_out(guest, volume, has_tpm(&ledger, volume), is_encrypted(&ledger, volume))?;
+        self.give_tpm_key(volume)?;
         Ok(self.ledger.lock().record_tpm(volume)?)
+    }
+
+    /// Gives the hypervisor the passphrase of an encrypted volume's TPM, which it needs when it launches swtpm.
+    pub(crate) fn give_tpm_key(&self, volume: Uuid) -> Result<(), ActionError> {
+        if !is_encrypted(&self.ledger.lock().snapshot(), volume) {
+            return Ok(());
+        }
+        let key = self.ledger.keys().of_tpm(volume).ok_or(DiskError::TpmKeyMissing(volume))?;
+        Ok(self.hypervisor.set_tpm_key(volume, &key)?)
     }
 
     /// Saves a guest's changes to its TPM.
@@ -96,6 +106,10 @@ impl Executor {
         let tpms = self.disks.tpms().filter(|_| has_tpm(&ledger, volume))?;
         Some((tpms, ledger.users(volume).collect()))
     }
+}
+
+fn is_encrypted(ledger: &LedgerSnapshot, volume: Uuid) -> bool {
+    ledger.volumes.get(&volume).is_some_and(|record| record.volume.encrypted)
 }
 
 fn has_tpm(ledger: &LedgerSnapshot, volume: Uuid) -> bool {

@@ -175,6 +175,7 @@ impl Migrations {
             // The source may have changed a shared volume since the preparation.
             executor.disks.volume(offered.uid)?.reload()?.ok_or_else(missing)?;
             executor.give_ceph_key(offered.uid)?;
+            executor.give_tpm_key(offered.uid)?;
             key.map(|key| executor.hypervisor.set_key(offered.uid, &key)).transpose()?;
         }
         Ok(())

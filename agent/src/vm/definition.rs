@@ -52,7 +52,7 @@ pub use gpus::passed_through;
 pub use origin::DefinedFrom;
 pub use overlays::{relocated, with_disk_source, without_base_image, write_overlays};
 pub use pci::{SLOTS, target_name};
-pub use secrets::{write_ceph_secret, write_secret};
+pub use secrets::{tpm_secret, write_ceph_secret, write_secret, write_tpm_secret};
 
 /// Capacity of `sockaddr_un`, less its final NUL.
 const UNIX_PATH_MAX_BYTES: usize = 107;
@@ -292,7 +292,7 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
             target: ChannelTarget { kind: "virtio", name: "org.qemu.guest_agent.0" },
         },
         input: ps2.into_iter().chain(tablet).collect(),
-        tpm: guest.windows.then_some(windows::TPM),
+        tpm: guest.windows.then(|| windows::tpm(guest.encrypted_tpm())),
         // The socket is in libvirt's own directory: QEMU binds it itself, and its user may write nowhere else. Viewers get a file
         // descriptor from libvirt (virDomainOpenGraphicsFD).
         graphics: Graphics { kind: "vnc", listen: Listen { kind: "socket" } },

@@ -12,7 +12,7 @@
 //!   [`CallTimeout`](call::Patience). A call that ended as `Unavailable` may still have had its effect.
 //! - `virt`'s handles are never dropped by `virt` (which panics if libvirt objects), nor on libvirt's event thread.
 
-use super::definition::{self, DefinitionError, target_name};
+use super::definition::{self, target_name};
 use super::{
     ChangedDomains, Domain, Guest, GuestDisk, GuestNic, GuestRequest, HostShutdown, Hypervisor,
     HypervisorError, HypervisorSurvey, RunningDomain,
@@ -207,6 +207,14 @@ impl Hypervisor for Libvirt {
         result.map_err(|failure| failure.for_domain("take the key", volume))
     }
 
+    fn set_tpm_key(&self, volume: Uuid, key: &VolumeKey) -> Result<(), HypervisorError> {
+        let key = key.clone();
+        let result = self.call(CallTimeout::Query, move |link| {
+            secrets::set(link, &definition::write_tpm_secret(volume)?, key.text().as_bytes())
+        });
+        result.map_err(|failure| failure.for_domain("take the key", volume))
+    }
+
     fn set_ceph_key(&self, pool: Uuid, key: &[u8]) -> Result<(), HypervisorError> {
         let key = key.to_vec();
         let result = self.call(CallTimeout::Query, move |link| {
@@ -216,7 +224,11 @@ impl Hypervisor for Libvirt {
     }
 
     fn forget_key(&self, volume: Uuid) -> Result<(), HypervisorError> {
-        let forgotten = self.call(CallTimeout::Query, move |link| secrets::forget(link, volume));
+        let forgotten = self.call(CallTimeout::Query, move |link| {
+            [volume, definition::tpm_secret(volume)]
+                .into_iter()
+                .try_for_each(|secret| secrets::forget(link, secret))
+        });
         forgotten.map_err(|failure| failure.for_domain("forget the key", volume))
     }
 
@@ -484,10 +496,4 @@ fn has_exited(domain: &virt::domain::Domain) -> bool {
         std::thread::sleep(EXIT_POLL);
     }
     domain.is_active().is_ok_and(|active| !active)
-}
-
-impl From<DefinitionError> for CallFailure {
-    fn from(cause: DefinitionError) -> Self {
-        Self::refused(cause)
-    }
 }

@@ -50,6 +50,9 @@ pub trait Hypervisor: Send + Sync + 'static {
     fn define(&self, guest: &Guest) -> Result<(), HypervisorError>;
     /// Takes the key of a volume that a guest is about to open. It stays in memory, until the hypervisor service ends.
     fn set_key(&self, volume: Uuid, key: &VolumeKey) -> Result<(), HypervisorError>;
+
+    /// Does the same with the passphrase of a volume's TPM.
+    fn set_tpm_key(&self, volume: Uuid, key: &VolumeKey) -> Result<(), HypervisorError>;
     /// Takes this host's cephx key for a storage pool, and keeps it like a volume's key. Only libvirt opens RBD images.
     fn set_ceph_key(&self, _pool: Uuid, _key: &[u8]) -> Result<(), HypervisorError> {
         Ok(())

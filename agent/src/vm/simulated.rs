@@ -233,6 +233,10 @@ impl Hypervisor for SimulatedHypervisor {
         self.available().map(drop)
     }
 
+    fn set_tpm_key(&self, _: Uuid, _: &VolumeKey) -> Result<(), HypervisorError> {
+        Ok(())
+    }
+
     fn forget_key(&self, _: Uuid) -> Result<(), HypervisorError> {
         self.available().map(drop)
     }

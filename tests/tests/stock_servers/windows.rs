@@ -9,7 +9,7 @@ pub(super) async fn check(servers: &StockServers, image: &Path) {
     servers.wait_for("rempart host cordon server-2").await;
     servers.run(&format!(
         "rempart image upload {} --name signed --boot bios --hardware-profile windows-virtio
-         rempart run web --image signed --ssh-key key.pub --timeout 900; rempart host uncordon server-2",
+         rempart run web --image signed --volume-sku secret --ssh-key key.pub --timeout 900; rempart host uncordon server-2",
         image.display()
     ));
     let booted = |times: usize| {
@@ -19,6 +19,7 @@ pub(super) async fn check(servers: &StockServers, image: &Path) {
     servers.log_progress("the guest runs");
     let processes = servers.on(1, "ps -ww -C swtpm,qemu-system-x86 -o label:80=,user:20=,args=");
     assert_eq!(processes.matches("(enforce)").count(), 2, "{processes}");
+    assert!(processes.contains("--key pwdfd="), "{processes}");
     assert!(processes.contains("hv-stimer=on") && !processes.contains(" root "), "{processes}");
 
     servers.wait_for(&in_guest("true")).await;

@@ -40,10 +40,18 @@ fn working_copy(lab: &Lab, uid: &str) -> PathBuf {
     lab.hypervisor.config_dir().with_file_name("lib").join(format!("swtpm/{uid}/tpm2/tpm2-00.permall"))
 }
 
+fn is_encrypted(lab: &Lab, uid: &str) -> bool {
+    std::fs::read(working_copy(lab, uid)).expect("a state")[5] & 1 == 1
+}
+
 /// Waits until the agent has saved the working copy as it is now. The lease has the digest of the last saved state.
 async fn wait_until_saved(lab: &Lab, uid: &str) {
     let run_dir = lab.agent.data_dir.join("guests").join(uid);
     until("the TPM to be saved", WAIT_TIMEOUT, || {
+        if is_encrypted(lab, uid) {
+            let written = |file: PathBuf| file.metadata().and_then(|file| file.modified()).expect("a time");
+            return written(run_dir.join("tpm-lease.json")) > written(working_copy(lab, uid));
+        }
         let state =
             base64::prelude::BASE64_STANDARD.encode(std::fs::read(working_copy(lab, uid)).expect("a state"));
         let variables = rempart_agent::disk::uefi_variables::read(&run_dir).expect("readable");
@@ -79,14 +87,17 @@ enum Step {
 }
 
 /// Seals a new secret before each step of a random order, and ends with a failover.
-async fn secrets_survive_each_operation(in_ceph: bool) {
+async fn secrets_survive_each_operation(in_ceph: bool, encrypts: bool) {
     use Step::*;
     let (mut lab, home) = (Lab::open(1).await, tempfile::tempdir().expect("a home"));
     let run = |lab: &Lab, line: &str| succeeds(lab, home.path(), &format!("{line} --timeout 120 -w w"));
     let (web, mut rng) = (instance("web"), SeededRng::new(rempart_tests::test_seed()));
     let ceph = if in_ceph { Some(CephStorage::start(&lab).await) } else { None };
     let target = create_backup_target(&lab.operator, "main").await;
-    let uid = launch(&lab, home.path(), "bios", "").await;
+    if encrypts {
+        create_sku(&lab.operator, "safe", &[("encryption", "luks")]).await;
+    }
+    let uid = launch(&lab, home.path(), "bios", if encrypts { "--volume-sku safe" } else { "" }).await;
     let limit = "TPM2TOOLS_TCTI=device:/dev/tpmrm0 tpm2 getcap properties-variable | grep MAX_AUTH";
     in_guest(&lab, &web, 1, limit, "0x20").await;
     let mut other = OtherHost::start(&lab, &[]);
@@ -100,6 +111,9 @@ async fn secrets_survive_each_operation(in_ceph: bool) {
         let (step, secret) = (deck.swap_remove(rng.below(deck.len())), format!("secret-{}", deck.len()));
         eprintln!("{step:?}");
         seal(&lab, boots, &secret).await;
+        let lease = std::fs::read_to_string(lab.agent.data_dir.join(format!("guests/{uid}/tpm-lease.json")));
+        let has_no_key = lease.expect("a lease").contains("\"key\":\"\"");
+        assert_eq!((is_encrypted(&lab, &uid), has_no_key), (encrypts, encrypts));
         match step {
             Restart => _ = run(&lab, "restart web"),
             PowerCut => {
@@ -140,7 +154,7 @@ async fn secrets_survive_each_operation(in_ceph: bool) {
     seal(&lab, boots, "last-of-all").await;
     assert_eq!(
         files_with(working_copy(&lab, &uid).parent().expect("a directory"), "last-of-all").lines().count(),
-        1
+        usize::from(!encrypts)
     );
     if in_ceph {
         wait_until_saved(&lab, &uid).await;
@@ -159,12 +173,17 @@ async fn secrets_survive_each_operation(in_ceph: bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn secrets_survive_each_operation_on_local_disks() {
-    secrets_survive_each_operation(false).await;
+    secrets_survive_each_operation(false, false).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn secrets_survive_each_operation_on_encrypted_volumes() {
+    secrets_survive_each_operation(false, true).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn secrets_survive_each_operation_in_ceph() {
-    secrets_survive_each_operation(true).await;
+    secrets_survive_each_operation(true, false).await;
 }
 
 /// Writes the exported guest as Proxmox would back it up, with its TPM and its variables on padded volumes.

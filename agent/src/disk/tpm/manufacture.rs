@@ -32,7 +32,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the state file of a new TPM.
 pub(super) fn new_tpm() -> io::Result<Vec<u8>> {
-    let directory = scratch::directory()?;
+    let directory = scratch::directory_in_memory()?;
     let options = ["--tpm2", "--createek", "--pcr-banks", "sha256", "--config", "/dev/null", "--tpm-state"];
     scratch::run(Command::new("swtpm_setup").args(options).arg(directory.path()))?;
     raise_lockout_limit(directory.path())?;

@@ -3,9 +3,11 @@
 //! swtpm replaces its file by renaming, so a reader never sees a partial one. It does not sync, so a power cut can leave one.
 //! swtpm's user owns the file's directory, so links there are never followed.
 
+use super::encrypted_file;
 use crate::desired::TpmState;
 use crate::disk::{DiskError, uefi_variables};
 use crate::durable::{self, or_missing};
+use crate::keys::VolumeKey;
 use crate::layout::DataDir;
 use crate::serial_log::open;
 use rempart_image_format::tpm_state;
@@ -25,7 +27,8 @@ pub(super) struct Lease {
     /// The id that the saved copy has for as long as this working copy is valid.
     pub(super) id: Uuid,
     pub(super) volume: Uuid,
-    /// The key of the saved copies, with which the guest can start while no controller is reachable.
+    /// The key of the saved copies, with which the guest can start while no controller is reachable. It is empty for an
+    /// encrypted volume, whose guest needs the controllers anyway.
     pub(super) key: String,
     /// The digest of the state that was saved last.
     pub(super) saved: String,
@@ -65,18 +68,22 @@ pub(crate) fn delete(data: &DataDir, guest: Uuid) -> io::Result<()> {
 /// Moves swtpm's state for an orphan into its run directory, with which it is quarantined.
 pub(crate) fn move_to_run_dir(data: &DataDir, guest: Uuid) -> io::Result<()> {
     let run_dir = data.run_dir(guest);
-    if let Some(file) = read_complete(&state_file(data, guest))?.filter(|_| run_dir.exists()) {
+    if let Some(file) = read_file(&state_file(data, guest))?.filter(|_| run_dir.exists()) {
         durable::replace(&run_dir.join(FILE_NAME), &file)?;
     }
     delete(data, guest)
 }
 
-/// Reads a state file. Returns `None` if it is missing or incomplete.
+/// Reads a plain state file. Returns `None` if it is missing or incomplete.
 pub(super) fn read_complete(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    Ok(read_file(path)?.filter(|bytes| tpm_state::is_complete(bytes)))
+}
+
+fn read_file(path: &Path) -> io::Result<Option<Vec<u8>>> {
     let Some(file) = or_missing(open(path, false))? else { return Ok(None) };
     let mut bytes = Vec::new();
-    file.take(tpm_state::MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
-    Ok(Some(bytes).filter(|bytes| tpm_state::is_complete(bytes)))
+    file.take(2 * tpm_state::MAX_BYTES as u64).read_to_end(&mut bytes)?;
+    Ok(Some(bytes))
 }
 
 impl WorkingCopy {
@@ -102,12 +109,15 @@ impl WorkingCopy {
         durable::remove(&self.lease_file).map_err(DiskError::at(&self.lease_file))
     }
 
-    /// Returns the lease and the state, unless either is missing or damaged.
-    pub(super) fn read(&self) -> Result<Option<(Lease, TpmState)>, DiskError> {
-        let file = read_complete(&self.state_file).map_err(DiskError::at(&self.state_file))?;
-        let Some((lease, file)) = self.lease()?.zip(file) else { return Ok(None) };
+    /// Returns the state, unless it is missing or damaged. `key` is that of the leased volume's TPM.
+    pub(super) fn read(&self, key: &VolumeKey) -> Result<Option<TpmState>, DiskError> {
+        let mut file = read_file(&self.state_file).map_err(DiskError::at(&self.state_file))?;
+        if let Some(encrypted) = file.take_if(|file| encrypted_file::is_encrypted(file)) {
+            file = encrypted_file::decrypt(&encrypted, key);
+        }
+        let Some(file) = file.filter(|file| tpm_state::is_complete(file)) else { return Ok(None) };
         let variables = uefi_variables::read(&self.run_dir).map_err(DiskError::at(&self.run_dir))?;
-        Ok(Some((lease, TpmState::new(&file, variables))))
+        Ok(Some(TpmState::new(&file, variables)))
     }
 
     /// Replaces swtpm's state file. The guest must be off.

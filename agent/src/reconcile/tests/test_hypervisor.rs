@@ -134,6 +134,10 @@ impl Hypervisor for TestHypervisor {
         self.simulated.set_key(volume, key)
     }
 
+    fn set_tpm_key(&self, volume: Uuid, key: &crate::keys::VolumeKey) -> Result<(), HypervisorError> {
+        self.simulated.set_tpm_key(volume, key)
+    }
+
     fn forget_key(&self, volume: Uuid) -> Result<(), HypervisorError> {
         self.simulated.forget_key(volume)
     }

@@ -101,6 +101,9 @@ impl Guest {
         if let Some(uuid) = smbios_uuid {
             fields.text("SMBIOS").bytes(uuid.as_bytes());
         }
+        if self.encrypted_tpm().is_some() {
+            fields.text("encrypted TPM");
+        }
         if *is_rescue {
             fields.text("rescue");
         }

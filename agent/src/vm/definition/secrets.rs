@@ -30,6 +30,16 @@ pub fn write_secret(volume: Uuid) -> Result<String, DefinitionError> {
     write(volume, Usage { kind: "volume", volume: Some(volume), name: None })
 }
 
+/// Returns the UUID of the secret that has the passphrase of a volume's TPM.
+pub fn tpm_secret(volume: Uuid) -> Uuid {
+    Uuid::from_u128(!volume.as_u128())
+}
+
+/// Writes the document of that secret.
+pub fn write_tpm_secret(volume: Uuid) -> Result<String, DefinitionError> {
+    write(tpm_secret(volume), Usage { kind: "vtpm", volume: None, name: Some(volume) })
+}
+
 /// Writes the document of the secret that has this host's cephx key for a storage pool.
 pub fn write_ceph_secret(pool: Uuid) -> Result<String, DefinitionError> {
     write(pool, Usage { kind: "ceph", volume: None, name: Some(pool) })

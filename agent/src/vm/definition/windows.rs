@@ -1,7 +1,9 @@
 //! The elements of a domain that only Windows guests have.
 
 use super::domain::{State, Timer};
+use crate::vm::Guest;
 use serde::Serialize;
+use uuid::Uuid;
 
 /// The state of an enabled feature.
 pub(super) const ON: State = State { state: "on" };
@@ -60,10 +62,28 @@ struct TpmBackend {
     version: &'static str,
     #[serde(rename = "@persistent_state")]
     persistent_state: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    encryption: Option<TpmEncryption>,
 }
 
-/// The TPM of a Windows guest. Its state is persistent, so that only the agent ever deletes it.
-pub(super) const TPM: Tpm = Tpm {
-    model: "tpm-crb",
-    backend: TpmBackend { kind: "emulator", version: "2.0", persistent_state: "yes" },
-};
+#[derive(Debug, Serialize)]
+struct TpmEncryption {
+    #[serde(rename = "@secret")]
+    secret: Uuid,
+}
+
+impl Guest {
+    /// Returns the boot volume of a guest whose TPM is encrypted, as that volume is.
+    pub(super) fn encrypted_tpm(&self) -> Option<Uuid> {
+        self.disks.first().filter(|boot| self.windows && boot.encrypted).map(|boot| boot.volume)
+    }
+}
+
+/// Returns the TPM of a Windows guest. Its state is persistent, so that only the agent ever deletes it.
+pub(super) fn tpm(encrypted_volume: Option<Uuid>) -> Tpm {
+    let encryption = encrypted_volume.map(|volume| TpmEncryption { secret: super::tpm_secret(volume) });
+    Tpm {
+        model: "tpm-crb",
+        backend: TpmBackend { kind: "emulator", version: "2.0", persistent_state: "yes", encryption },
+    }
+}

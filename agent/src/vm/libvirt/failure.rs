@@ -1,6 +1,7 @@
 //! Classifies libvirt errors as concerning either a guest or the connection.
 
 use crate::vm::HypervisorError;
+use crate::vm::definition::DefinitionError;
 use uuid::Uuid;
 use virt::error::{Error, ErrorDomain, ErrorNumber};
 
@@ -48,6 +49,12 @@ impl CallFailure {
         match self {
             Self::Unavailable(message) | Self::Refused(message) => HypervisorError::Unavailable(message),
         }
+    }
+}
+
+impl From<DefinitionError> for CallFailure {
+    fn from(cause: DefinitionError) -> Self {
+        Self::refused(cause)
     }
 }
 

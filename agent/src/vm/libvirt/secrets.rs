@@ -12,9 +12,9 @@ pub(super) fn set(link: &LibvirtLink, document: &str, value: &[u8]) -> Result<()
     with_secret(Secret::define_xml(link.connect(), document, 0)?, |secret| secret.set_value(value, 0))
 }
 
-/// Removes a volume's key, if it has one.
-pub(super) fn forget(link: &LibvirtLink, volume: Uuid) -> Result<(), CallFailure> {
-    match Secret::lookup_by_uuid(link.connect(), volume) {
+/// Removes a secret, if it exists.
+pub(super) fn forget(link: &LibvirtLink, secret: Uuid) -> Result<(), CallFailure> {
+    match Secret::lookup_by_uuid(link.connect(), secret) {
         Ok(secret) => with_secret(secret, Secret::undefine),
         Err(error) if error.code() == ErrorNumber::NoSecret => Ok(()),
         Err(error) => Err(error.into()),
