@@ -20,6 +20,9 @@ pub const ENCRYPTION: &str = "rempart.storage/encryption";
 /// Otherwise it also keeps the encryption of its source.
 pub const DECRYPT: &str = "rempart.storage/decrypt";
 
+/// Extension of a tenant. With `on`, its new volumes are encrypted whatever their SKU. On the shared tenant, it applies to all tenants.
+pub const REQUIRE_ENCRYPTION: &str = "rempart.storage/require-encryption";
+
 /// Extension of a storage SKU: name of the storage pool for new volumes of this SKU.
 pub const POOL: &str = "rempart.storage/pool";
 
@@ -176,6 +179,9 @@ pub struct ImageStatus {
     /// Size of the image's disk in MB.
     #[serde(rename = "sizeMB")]
     pub size_mb: u64,
+    /// Whether the image is encrypted at rest. Volumes that are created from it are encrypted too.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub encrypted: bool,
     /// The download of an image that has a `source`.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub download: Option<DownloadStatus>,

@@ -43,6 +43,30 @@ pub(crate) fn read_bitmap(stream: UnixStream, bitmap: &str, size_bytes: u64) -> 
     rempart_nbd::read_bitmap(stream, MetaContext::Bitmap(bitmap, GRANULARITY), size_bytes)
 }
 
+/// A disk that is read from start to end.
+pub(super) struct NbdReader {
+    export: NbdExport,
+    offset: u64,
+}
+
+impl NbdReader {
+    pub(super) fn open(image: &ToolImage, socket: &Path) -> io::Result<Self> {
+        Ok(Self { export: open(image, socket)?, offset: 0 })
+    }
+}
+
+impl io::Read for NbdReader {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let left = self.export.size_bytes() - self.offset;
+        let count = usize::try_from(left).map_or(buffer.len(), |left| left.min(buffer.len()));
+        if count > 0 {
+            self.export.read(self.offset, &mut buffer[..count])?;
+        }
+        self.offset += count as u64;
+        Ok(count)
+    }
+}
+
 /// An empty disk that is written from start to end.
 pub(crate) struct NbdWriter {
     export: NbdExport,

@@ -37,11 +37,12 @@ impl Blobs {
         if blob.format != BlobFormat::Qcow2 {
             return Err(Status::invalid_argument("a copy must be in qcow2 format"));
         }
-        let size_bytes = self.requested_copy_size(&host, volume, copy.epoch, image)?;
+        let (size_bytes, is_encrypted) = self.requested_copy(&host, volume, copy.epoch, image)?;
         let expected = ExpectedBlob {
             // Allowance for the image's tables, which take far less than 1 % of the disk.
             limit_bytes: size_bytes + size_bytes / 100 + (64 << 20),
             virtual_limit_bytes: size_bytes,
+            encrypt_for: is_encrypted.then_some(image),
             ..ExpectedBlob::exactly(name, &blob)
         };
         // Receive the data even if the blob exists: naming a digest must not give access to it.
@@ -53,9 +54,9 @@ impl Blobs {
             };
             incoming.push(bytes).await.map_err(failed)?;
         }
-        incoming.finish().await.map_err(failed)?;
-        self.replicate(&blob).await.map_err(|error| Status::unavailable(error.to_string()))?;
-        let capture = CaptureCommand { host, volume, epoch: copy.epoch, image, content: blob };
+        let (content, encrypted) = incoming.finish_upload().await.map_err(failed)?;
+        self.replicate(&content).await.map_err(|error| Status::unavailable(error.to_string()))?;
+        let capture = CaptureCommand { host, volume, epoch: copy.epoch, image, content, encrypted };
         let outcome = propose_as_system(&self.inner.node, Command::Capture(capture)).await;
         match &*outcome.map_err(|error| Status::unavailable(error.to_string()))? {
             Ok(_) => Ok(()),
@@ -63,8 +64,14 @@ impl Blobs {
         }
     }
 
-    /// Size of the volume that `host` was asked to copy for this image.
-    fn requested_copy_size(&self, host: &str, volume: Uuid, epoch: u64, image: Uuid) -> Result<u64, Status> {
+    /// Returns the size of the volume that `host` was asked to copy for this image, and whether it is encrypted.
+    fn requested_copy(
+        &self,
+        host: &str,
+        volume: Uuid,
+        epoch: u64,
+        image: Uuid,
+    ) -> Result<(u64, bool), Status> {
         let state = self.inner.replica.state();
         let found = state.by_uid(volume).and_then(|volume| {
             let placement = volume.placement()?;
@@ -73,7 +80,7 @@ impl Blobs {
             };
             let is_requested = detail.capture.as_ref()?.image == image;
             let is_on_host = *placement.host == *host && placement.epoch == epoch;
-            (is_requested && is_on_host).then_some(u64::from(spec.size_gb) << 30)
+            (is_requested && is_on_host).then_some((u64::from(spec.size_gb) << 30, detail.encrypted))
         });
         found.ok_or_else(|| {
             Status::permission_denied("this image copy was not requested, or is no longer needed")

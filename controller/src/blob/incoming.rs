@@ -46,7 +46,7 @@ pub struct ExpectedBlob {
     pub virtual_size_bytes: Option<u64>,
     /// Maximum virtual disk size.
     pub virtual_limit_bytes: u64,
-    /// The uid of the volume whose key encrypts the bytes before they are stored.
+    /// The id of the key that encrypts the bytes before they are stored.
     pub encrypt_for: Option<Uuid>,
     /// The kind of data.
     pub content: BlobContent,
@@ -273,7 +273,7 @@ fn write(
     let (sha256, format) = (name.sha256(), name.format());
     let plaintext = BlobSpec { sha256, format, size_bytes, virtual_size_bytes };
     let (blob, encrypted) = match ciphertext.zip(expected.encrypt_for) {
-        Some((ciphertext, volume)) => (ciphertext, Some(Box::new(EncryptedUpload { volume, plaintext }))),
+        Some((ciphertext, key_id)) => (ciphertext, Some(Box::new(EncryptedUpload { key_id, plaintext }))),
         None => (plaintext, None),
     };
     Ok(StoredBlob { blob, encrypted, model })

@@ -196,7 +196,7 @@ impl Blobs {
     /// [`BlobError::Full`], or [`BlobError::Io`].
     pub async fn begin(&self, expected: ExpectedBlob) -> Result<IncomingBlob, BlobError> {
         self.extend_grace(expected.name);
-        let key = expected.encrypt_for.map(|volume| self.inner.service.upload_key(volume));
+        let key = expected.encrypt_for.map(|key_id| self.inner.service.upload_key(key_id));
         IncomingBlob::begin(self.inner.store.clone(), expected, key).await
     }
 

@@ -22,7 +22,7 @@ pub struct OutgoingBlob {
     /// The file's digest, format and sizes.
     pub blob: Arc<BlobSpec>,
     file: Arc<File>,
-    /// The keys of the file, if it is an encrypted upload.
+    /// The keys of the file, if it is encrypted.
     container: Option<Arc<LuksContainer>>,
 }
 
@@ -59,9 +59,9 @@ impl Blobs {
     pub fn outgoing(&self, urn: &Urn) -> Result<OutgoingBlob, ExportError> {
         let state = self.inner.replica.state();
         let detail = state.get(urn).map(|object| &object.detail);
-        let content = match detail {
+        let (content, encrypted) = match detail {
             Some(Detail::Image(image)) if image.is_incomplete() => return Err(ExportError::Incomplete),
-            Some(Detail::Image(image)) => &image.content,
+            Some(Detail::Image(image)) => (&image.content, &image.encrypted),
             Some(Detail::Volume(volume))
                 if volume.work.placement().is_some() || volume.work.is_provisioned() =>
             {
@@ -70,7 +70,7 @@ impl Blobs {
             Some(Detail::Volume(volume)) if volume.restored_from().is_some() => {
                 return Err(ExportError::InBackup);
             }
-            Some(Detail::Volume(volume)) => &volume.content,
+            Some(Detail::Volume(volume)) => (&volume.content, &volume.encrypted_upload),
             _ => return Err(ExportError::Unknown),
         };
         let blob = content.clone().ok_or(ExportError::Blank)?;
@@ -80,10 +80,8 @@ impl Blobs {
             ExportError::Unavailable
         };
         let file = Arc::new(self.inner.store.read(name).map_err(unreadable)?);
-        if let Some(Detail::Volume(volume)) = detail
-            && let Some(upload) = &volume.encrypted_upload
-        {
-            let key = self.inner.service.upload_key(upload.volume);
+        if let Some(upload) = encrypted {
+            let key = self.inner.service.upload_key(upload.key_id);
             let container = LuksContainer::new(key, &upload.plaintext.sha256).map_err(unreadable)?;
             return Ok(OutgoingBlob {
                 blob: Arc::new(upload.plaintext.clone()),

@@ -275,8 +275,8 @@ fn image_format(format: BlobFormat) -> proto::ImageFormat {
 
 /// Converts the desired state of a volume, and adds the keys that its host needs.
 pub(super) fn volume(volume: DesiredVolume, sealer: &Sealer) -> proto::Volume {
-    // This key opens an encrypted volume, unless its tenant holds the key, and the upload that the volume starts from.
-    let key = volume.encrypted.then(|| sealer.volume_key(volume.uid));
+    let key = volume.customer_key.is_none().then(|| sealer.volume_key(volume.uid));
+    let container = volume.encrypted_content.as_deref();
     proto::Volume {
         tpm: Some(tpm(&volume, sealer)),
         upload: volume.upload.map(|upload| match upload {
@@ -291,13 +291,13 @@ pub(super) fn volume(volume: DesiredVolume, sealer: &Sealer) -> proto::Volume {
         // A zero size makes an agent without encryption support refuse the volume instead of writing plaintext.
         size_bytes: if volume.encrypted { 0 } else { volume.size_bytes },
         encryption: volume.encrypted.then(|| proto::Encryption {
-            key: key.filter(|_| volume.customer_key.is_none()).map(Vec::from).unwrap_or_default(),
-            source_format: volume.encrypted_content.map(image_format).unwrap_or_default().into(),
-            source_key: volume.encrypted_content.and(key).map(Vec::from).unwrap_or_default(),
+            key: key.map(Vec::from).unwrap_or_default(),
+            source_format: container.map(|own| image_format(own.plaintext.format)).unwrap_or_default().into(),
+            source_key: container.map(|own| sealer.volume_key(own.key_id).into()).unwrap_or_default(),
             customer_key: volume.customer_key,
             size_bytes: volume.size_bytes,
         }),
-        source: volume.content.map(|content| match volume.encrypted_content {
+        source: volume.content.map(|content| match container {
             Some(_) => proto::Blob { format: proto::ImageFormat::Luks.into(), ..blob(&content) },
             None => blob(&content),
         }),

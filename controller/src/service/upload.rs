@@ -18,7 +18,7 @@ pub struct UploadTarget {
     pub size_bytes: u64,
     /// Existing content. If set, it matches the declared content: the upload is a repeat.
     pub content: Option<(BlobSpec, Option<Box<EncryptedUpload>>)>,
-    /// The uid of the volume, if the upload must be stored encrypted.
+    /// The id of the key, if the upload must be stored encrypted.
     pub encrypt_for: Option<Uuid>,
 }
 
@@ -54,7 +54,7 @@ impl Service {
             if let Some(content) =
                 detail.content.as_deref().filter(|content| same(uploaded.unwrap_or(content)))
             {
-                let encrypt_for = uploaded.map(|_| volume.uid);
+                let encrypt_for = detail.encrypted_upload.as_ref().map(|upload| upload.key_id);
                 let content = Some((content.clone(), detail.encrypted_upload.clone()));
                 return Ok(UploadTarget { size_bytes, content, encrypt_for });
             }
@@ -69,7 +69,7 @@ impl Service {
             return Ok(UploadTarget {
                 size_bytes,
                 content: None,
-                encrypt_for: encrypts.then_some(volume.uid),
+                encrypt_for: encrypts.then(|| EncryptedUpload::key_id_for(volume.uid, state.core().version)),
             });
         }
         Err(ServiceError::not_found(urn))
@@ -83,8 +83,8 @@ impl Service {
         state.get(urn).cloned().ok_or_else(|| ServiceError::not_found(urn))
     }
 
-    /// Returns the key of the LUKS container that holds an upload to this volume.
-    pub fn upload_key(&self, volume: Uuid) -> [u8; 32] {
-        self.inner.sealer.volume_key(volume)
+    /// Returns the key of the LUKS container with this key id.
+    pub fn upload_key(&self, key_id: Uuid) -> [u8; 32] {
+        self.inner.sealer.volume_key(key_id)
     }
 }

@@ -113,7 +113,24 @@ async fn encrypted_volume_data_never_appears_in_plaintext() {
     assert!(log.contains("-blockdev") && !log.contains("encryption-secret"), "{log}");
     let chunks = plaintext_files(backup_dir.path());
     assert!(chunks.is_empty(), "{chunks:?}");
-    let image = json!({ "spec": { "blockStorageRef": "workspaces/w/block-storages/data", "cpuArchitecture": "amd64" } });
-    let refused = lab.alice.put(&Urn::in_tenant(Kind::Image, "acme", "leak"), &image).await;
-    assert!(refused.expect_err("images are not encrypted").to_string().contains("is encrypted"));
+
+    // SECA's plain PUT makes an encrypted image, whose volumes are encrypted whatever their SKU.
+    let image = Urn::in_tenant(Kind::Image, "acme", "golden");
+    let spec = json!({ "blockStorageRef": "workspaces/w/block-storages/data", "cpuArchitecture": "amd64" });
+    lab.alice.put(&image, &json!({ "spec": spec })).await.expect("accepted");
+    lab.wait_until_active(&image).await;
+    encrypted(
+        &lab,
+        "of-image",
+        json!({ "spec": { "sizeGB": 2, "skuRef": "skus/le500", "sourceImageRef": "images/golden" } }),
+    )
+    .await;
+    lab.alice.put(&instance("vm"), &lab.instance_body("vm", disks(&["of-image"]))).await.expect("accepted");
+    lab.wait_until_active(&instance("vm")).await;
+    let boots = console(&lab.agent, &uid).matches("tiny: ready").count();
+    lab.alice.act(&instance("vm"), "start").await.expect("accepted");
+    booted(&lab, "vm", boots + 1).await;
+    Shell::open(&lab, &uid).run(&volume_uid(&lab, "of-image").await, &read, &lines).await;
+    let found = [plaintext_files(&data_dir), plaintext_files(&lab.cluster.layout.dir)].concat();
+    assert!(is_plaintext(&found), "{found:?}");
 }

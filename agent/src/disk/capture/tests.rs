@@ -18,7 +18,7 @@ fn capture_has_no_backing_file() {
     file.set_len(1 << 20).unwrap();
     file.write_all_at(b"from the base", 4096).unwrap();
     volume::create(&volume, 2 << 20, Some((&base, ImageFormat::Raw))).unwrap();
-    create(&ToolImage::qcow2((&volume).into()), &copy).unwrap();
+    create(&ToolImage::qcow2((&volume).into()), 2 << 20, (&copy).into()).unwrap();
     assert_eq!(std::fs::metadata(&copy).unwrap().permissions().mode() & 0o777, 0o600);
     let read = volume::read(&copy).unwrap().unwrap();
     assert_eq!((read.virtual_size_bytes, read.base), (2 << 20, None));
@@ -32,7 +32,7 @@ fn capture_has_no_backing_file() {
     let bytes = std::fs::read(&raw).unwrap();
     assert_eq!((bytes.len(), &bytes[4096..4109]), (2 << 20, &b"from the base"[..]));
 
-    let blob = describe(&copy).unwrap();
+    let blob = describe(File::open(&copy).unwrap()).unwrap();
     assert_eq!(blob.size_bytes, std::fs::metadata(&copy).unwrap().len());
     assert_eq!(blob.virtual_size_bytes, 2 << 20);
     // Again over what is there: the same bytes.
@@ -55,6 +55,7 @@ fn only_complete_captures_are_listed() {
 fn failed_capture_leaves_no_file() {
     let dir = tempfile::tempdir().unwrap();
     let copy = dir.path().join("copy.qcow2");
-    create(&ToolImage::qcow2((&dir.path().join("missing.qcow2")).into()), &copy).unwrap_err();
+    create(&ToolImage::qcow2((&dir.path().join("missing.qcow2")).into()), 2 << 20, (&copy).into())
+        .unwrap_err();
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
 }

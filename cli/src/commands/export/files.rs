@@ -34,6 +34,7 @@ impl Exporter<'_> {
                 Ok(RemoteFile { file, sha256, size_bytes }) => {
                     let definition = definitions::document(&urn, &view);
                     self.manifest.images.add(Image {
+                        encrypted: view.status.is_some_and(|status| status["encrypted"] == true),
                         name: view.metadata.name,
                         file,
                         sha256,

@@ -131,6 +131,9 @@ pub(crate) struct Image {
     pub(crate) size_bytes: u64,
     /// Labels, firmware and similar settings. Not in `tenant.yaml`, because `apply` could not create the image.
     pub(crate) definition: serde_json::Value,
+    /// Whether the image was encrypted at rest. Its file is not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) encrypted: bool,
 }
 
 /// The properties of a storage SKU that a substitute should match.

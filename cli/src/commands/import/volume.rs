@@ -48,14 +48,14 @@ pub(super) fn mark_of(sha256: &str) -> String {
     sha256.chars().take(24).collect()
 }
 
-/// Creates the volume, or completes it. `body` has been through [`VolumeContent::describe`]. The file of an image, which all its
-/// users read, passes through a staging volume unencrypted.
+/// Creates the volume, or completes it. `body` has been through [`VolumeContent::describe`]. With `stays_plain`, the file is stored
+/// unencrypted whatever the volume's SKU, as that of an unencrypted image must be.
 pub(super) async fn create(
     session: &Session<'_>,
     volume: &Urn,
     body: &Value,
     content: &VolumeContent,
-    is_staging: bool,
+    stays_plain: bool,
 ) -> Result<()> {
     let view = match session.find(volume).await? {
         Some(view) => view,
@@ -64,7 +64,7 @@ pub(super) async fn create(
     check_owned(volume, &view, &content.mark())?;
     if is_unfinished(&view) {
         let is_encrypted = view.status.as_ref().is_some_and(|status| status["encrypted"] == true);
-        let encrypt = is_encrypted.then_some(!is_staging);
+        let encrypt = is_encrypted.then_some(!stays_plain);
         let sent = image::upload_disk(session, &content.file, &content.sha256, volume, encrypt).await;
         sent.map_err(|failure| {
             failure.next(format!("{} is still empty; repeat the command to fill it", full_name(volume)))

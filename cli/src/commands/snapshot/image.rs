@@ -43,11 +43,6 @@ pub(super) async fn run(session: &Session<'_>, new: &NewImage) -> Result<()> {
             .next(format!("Its volumes: {}", names.join(", "))));
     };
     let view = session.get(source).await?;
-    if view.status.as_ref().is_some_and(|status| status["encrypted"] == true) {
-        return Err(Failure::usage(format!("{} is encrypted, but images are not", full_name(source))).next(
-            "To create an image anyway, first make an unencrypted copy: rempart snapshot copy NAME NEW --decrypt --sku SKU",
-        ));
-    }
     let copy = session.urn(Kind::BlockStorage, &format!("{}-for-image", new.to))?;
     let boot = new.boot.as_ref().or(view.extensions.as_ref().and_then(|all| all.get(FIRMWARE)));
     let mut body = image_body(session, source, &view, boot.map(String::as_str)).await?;

@@ -87,6 +87,12 @@ impl State {
                 vec![FieldError::extension(drive, why)],
             ));
         }
+        if image.encrypted.is_some() {
+            return Err(invalid(message!(
+                "cd.encrypted",
+                "image {value} is encrypted, but a CD cannot be; upload it with rempart image upload, or with encrypt=false"
+            )));
+        }
         let content = image.content.as_ref().filter(|content| content.format == BlobFormat::Raw);
         let content = content.ok_or_else(|| invalid(not_an_iso(&urn)))?;
         if content.size_bytes > MAX_SIZE_GB << 30 {

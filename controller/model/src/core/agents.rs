@@ -44,10 +44,14 @@ pub enum AgentFeature {
     ProviderNetworks,
     /// Uploads that stream into a volume, and their verification.
     VolumeUploads,
+    /// Images of encrypted volumes. An older agent would store its copy in plain text.
+    EncryptedImages,
+    /// The encryption of an encrypted volume's TPM on its host.
+    EncryptedTpms,
 }
 
 impl AgentFeature {
-    const ALL: [AgentFeature; 16] = [
+    const ALL: [AgentFeature; 18] = [
         Self::CustomRoutes,
         Self::LoadBalancers,
         Self::ModelEndpoints,
@@ -64,6 +68,8 @@ impl AgentFeature {
         Self::SmbiosUuids,
         Self::ProviderNetworks,
         Self::VolumeUploads,
+        Self::EncryptedImages,
+        Self::EncryptedTpms,
     ];
 
     /// Returns the first release whose agents have the feature.
@@ -85,6 +91,7 @@ impl AgentFeature {
             | Self::SmbiosUuids
             | Self::ProviderNetworks
             | Self::VolumeUploads => Release::new(0, 5),
+            Self::EncryptedImages | Self::EncryptedTpms => Release::new(0, 6),
         }
     }
 
@@ -110,7 +117,11 @@ impl AgentFeature {
             Self::Watchdogs => message!("agent.feature-watchdogs", "watchdogs"),
             Self::SmbiosUuids => message!("agent.feature-smbios-uuids", "imported SMBIOS UUIDs"),
             Self::ProviderNetworks => message!("agent.feature-provider-networks", "provider networks"),
+            Self::EncryptedTpms => message!("agent.feature-encrypted-tpms", "encrypted TPMs"),
             Self::VolumeUploads => message!("agent.feature-volume-uploads", "uploads into volumes"),
+            Self::EncryptedImages => {
+                message!("agent.feature-encrypted-images", "images of encrypted volumes")
+            }
         }
     }
 
@@ -133,7 +144,9 @@ impl AgentFeature {
             | Self::NetworkSurvey
             | Self::Preflight
             | Self::AcmeChallenges
-            | Self::ChangeTracking => false,
+            | Self::ChangeTracking
+            | Self::EncryptedImages
+            | Self::EncryptedTpms => false,
         }
     }
 }

@@ -483,4 +483,7 @@ pub struct CaptureCommand {
     pub image: Uuid,
     /// The content, as measured, hashed and validated by a controller.
     pub content: BlobSpec,
+    /// Set if `content` is a LUKS container.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub encrypted: Option<Box<super::object::EncryptedUpload>>,
 }

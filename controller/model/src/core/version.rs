@@ -275,6 +275,10 @@ impl ClusterVersion {
     pub const WITH_LIMITED_KEYS: ClusterVersion = ClusterVersion(7);
     /// The first version that encrypts the tunnels between hosts, and records whether Ceph encrypts its traffic.
     pub const WITH_ENCRYPTED_TUNNELS: ClusterVersion = ClusterVersion(7);
+    /// The first version whose images can be encrypted, and whose hosts encrypt TPMs.
+    pub const WITH_ENCRYPTED_IMAGES: ClusterVersion = ClusterVersion(7);
+    /// The first version whose operators can require the encryption of volumes.
+    pub const WITH_REQUIRED_ENCRYPTION: ClusterVersion = ClusterVersion(7);
     /// The first version whose controllers all read a wrapped root key.
     pub const WITH_WRAPPED_ROOT_KEY: ClusterVersion = ClusterVersion(7);
 

@@ -70,6 +70,13 @@ impl State {
         features.extend(instance.gpus().map(|_| AgentFeature::Gpus));
         features.extend(device_features(instance, None));
         features.extend(self.volumes_with_tpm(instance).first().map(|_| AgentFeature::HardwareProfiles));
+        let has_encrypted_tpm = |volume: &Object| matches!(&volume.detail, Detail::Volume(detail) if detail.has_tpm && detail.encrypted);
+        // Controllers of 0.5.0 would decide differently.
+        if self.core.version >= ClusterVersion::WITH_ENCRYPTED_IMAGES
+            && self.linked(instance, Kind::BlockStorage).any(has_encrypted_tpm)
+        {
+            features.insert(AgentFeature::EncryptedTpms);
+        }
         features.extend(self.incomplete_volumes(instance).next().map(|_| AgentFeature::VolumeUploads));
         features
     }

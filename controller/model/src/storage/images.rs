@@ -81,9 +81,9 @@ impl SpecRules for ImageSpec {
 
     fn own_status(&self, object: &Object, fields: &mut StatusFields) {
         let Detail::Image(image) = &object.detail else { return };
-        let bytes =
-            image.content.as_ref().map_or(u64::from(image.size_gb) << 30, |blob| blob.virtual_size_bytes);
+        let bytes = image.disk().map_or(u64::from(image.size_gb) << 30, |blob| blob.virtual_size_bytes);
         fields.set("sizeMB", bytes.div_ceil(1 << 20).max(1));
+        fields.set_some("encrypted", image.encrypted.as_ref().map(|_| true));
         fields.set_some("download", object.download_status());
     }
 
@@ -128,7 +128,7 @@ impl Object {
     /// Returns the size of an image's disk in whole GB (GiB).
     pub(crate) fn image_size_gb(&self) -> u32 {
         let Detail::Image(detail) = &self.detail else { return 1 };
-        let of_content = detail.content.as_ref().map(|content| content.virtual_size_bytes.div_ceil(1 << 30));
+        let of_content = detail.disk().map(|content| content.virtual_size_bytes.div_ceil(1 << 30));
         of_content.map_or(detail.size_gb, |size_gb| u32::try_from(size_gb).unwrap_or(u32::MAX)).max(1)
     }
 }

@@ -208,7 +208,14 @@ fn image_of_placed_volume_waits_for_capture() {
     assert_eq!(world.status(&volume("boot"))["state"], "active");
 
     let capture = |host: &str, epoch, image| {
-        Command::Capture(CaptureCommand { host: host.into(), volume: from, epoch, image, content: blob(1) })
+        Command::Capture(CaptureCommand {
+            host: host.into(),
+            volume: from,
+            epoch,
+            image,
+            content: blob(1),
+            encrypted: None,
+        })
     };
     for strange in [capture("h2", 1, to), capture("h1", 2, to), capture("h1", 1, from)] {
         refused(world.apply(strange), RefusalClass::Conflict, "was not requested, or is no longer needed");
@@ -271,7 +278,14 @@ fn volume_deletion_waits_for_capture() {
     let mut world = World::with_instance();
     copied(&mut world);
     let (from, to) = (world.get(&volume("boot")).uid, world.get(&image("m")).uid);
-    let capture = CaptureCommand { host: "h1".into(), volume: from, epoch: 1, image: to, content: blob(1) };
+    let capture = CaptureCommand {
+        host: "h1".into(),
+        volume: from,
+        epoch: 1,
+        image: to,
+        content: blob(1),
+        encrypted: None,
+    };
     assert_eq!(world.apply(Command::Capture(capture)), Ok(Answer::Done));
     assert_eq!(world.history(&image("m")), "active creating pending");
     world.report("h1");

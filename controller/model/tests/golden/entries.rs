@@ -300,6 +300,7 @@ fn samples() -> Vec<Envelope> {
             epoch: 1,
             image: uuid(7),
             content: blob(BlobFormat::Qcow2),
+            encrypted: None,
         }),
         Command::Report(ReportCommand { host: "h1".into(), objects: vec![failed_capture()] }),
         Command::Replica(ReplicaCommand {
@@ -450,6 +451,7 @@ fn samples() -> Vec<Envelope> {
         })])
         .chain([crate::audit::bucket()])
         .chain(crate::object_storage::limited_keys())
+        .chain([crate::images::encrypted_capture()])
         .map(envelope)
         .collect()
 }
@@ -511,7 +513,7 @@ fn token() -> TokenUse {
 }
 
 pub(crate) fn encrypted_upload() -> Box<rempart_model::EncryptedUpload> {
-    Box::new(rempart_model::EncryptedUpload { volume: uuid(5), plaintext: blob(BlobFormat::Qcow2) })
+    Box::new(rempart_model::EncryptedUpload { key_id: uuid(5), plaintext: blob(BlobFormat::Qcow2) })
 }
 
 pub(crate) fn blob(format: BlobFormat) -> BlobSpec {

@@ -1,7 +1,8 @@
-//! Samples of downloaded images.
+//! Samples of downloaded and of encrypted images.
 
+use rempart_api::storage::BlobFormat;
 use rempart_api::{Kind, Urn};
-use rempart_model::{Command, Detail, DownloadCommand, Object, Spec};
+use rempart_model::{CaptureCommand, Command, Detail, DownloadCommand, Object, Spec};
 use serde_json::json;
 
 fn spec(refresh: &str) -> Spec {
@@ -39,4 +40,24 @@ pub(crate) fn rows(objects: &[Object]) -> [Object; 3] {
         let detail = serde_json::from_value(json!({"sizeGB": 0, "download": download})).unwrap();
         Object { spec: spec("daily"), detail: Detail::Image(detail), ..image.clone() }
     })
+}
+
+pub(crate) fn encrypted_capture() -> Command {
+    let command = Command::Capture(CaptureCommand {
+        host: "h1".into(),
+        volume: crate::uuid(5),
+        epoch: 1,
+        image: crate::uuid(7),
+        content: crate::entries::blob(BlobFormat::Raw),
+        encrypted: Some(crate::entries::encrypted_upload()),
+    });
+    assert_eq!(command.since().0, 7);
+    command
+}
+
+pub(crate) fn encrypted_row(objects: &[Object]) -> Object {
+    let mut image = objects.iter().find(|object| object.urn.kind() == Kind::Image).unwrap().clone();
+    let Detail::Image(detail) = &mut image.detail else { unreachable!() };
+    detail.encrypted = Some(crate::entries::encrypted_upload());
+    image
 }

@@ -251,6 +251,7 @@ fn objects() -> Vec<Object> {
                     locked: false,
                 })),
                 Kind::Image => Detail::Image(Box::new(ImageDetail {
+                    encrypted: None,
                     download: None,
                     content: Some(Arc::new(blob(BlobFormat::Raw))),
                     size_gb: 10,
@@ -509,6 +510,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::object_storage::rows(&objects));
     objects.push(crate::grants::tenant(&objects));
     objects.push(crate::object_storage::row_with_a_limited_key(&objects));
+    objects.push(crate::images::encrypted_row(&objects));
     objects
 }
 

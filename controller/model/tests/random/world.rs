@@ -507,7 +507,20 @@ impl World {
         for (volume, epoch, image) in self.host(host).copies() {
             let content = blob(0);
             let host = name_of_host(host);
-            let _ = self.propose(Command::Capture(CaptureCommand { host, volume, epoch, image, content }));
+            let is_encrypted = self.log.state.by_uid(volume).is_some_and(
+                |own| matches!(&own.detail, rempart_model::Detail::Volume(own) if own.encrypted),
+            );
+            let encrypted = is_encrypted.then(|| {
+                Box::new(rempart_model::EncryptedUpload { key_id: image, plaintext: content.clone() })
+            });
+            let _ = self.propose(Command::Capture(CaptureCommand {
+                host,
+                volume,
+                epoch,
+                image,
+                content,
+                encrypted,
+            }));
         }
     }
 

@@ -135,8 +135,10 @@ fn an_encrypted_upload_becomes_no_image_and_is_dropped_once_its_volume_exists() 
         virtual_size_bytes: size_bytes,
     };
     let fill = |world: &mut World, volume| {
-        let encrypted =
-            Some(Box::new(EncryptedUpload { volume, plaintext: blob("a", BlobFormat::Qcow2, 1 << 30) }));
+        let encrypted = Some(Box::new(EncryptedUpload {
+            key_id: volume,
+            plaintext: blob("a", BlobFormat::Qcow2, 1 << 30),
+        }));
         world.apply(Command::Fill(FillCommand {
             urn: data.clone(),
             content: blob("b", BlobFormat::Raw, 2 << 30),
@@ -157,7 +159,9 @@ fn an_encrypted_upload_becomes_no_image_and_is_dropped_once_its_volume_exists() 
 
     world.updated(&instance("vm"), instance_with("boot", data_volumes(&["data"])));
     let source = |world: &World| match desired(world, &data) {
-        DesiredObject::Volume(volume) => (volume.content.is_some(), volume.encrypted_content),
+        DesiredObject::Volume(volume) => {
+            (volume.content.is_some(), volume.encrypted_content.map(|upload| upload.plaintext.format))
+        }
         DesiredObject::Instance(_) => panic!("a volume"),
     };
     assert_eq!(source(&world), (true, Some(BlobFormat::Qcow2)));

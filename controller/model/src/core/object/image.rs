@@ -21,9 +21,16 @@ pub struct ImageDetail {
     pub source: Option<Uuid>,
     /// The download, if the spec has a source file.
     pub download: Option<Box<ImageDownload>>,
+    /// Set if `content` is a LUKS container.
+    pub encrypted: Option<Box<super::EncryptedUpload>>,
 }
 
 impl ImageDetail {
+    /// Returns the image's disk file, which may be inside `content`.
+    pub(crate) fn disk(&self) -> Option<&BlobSpec> {
+        self.encrypted.as_ref().map(|container| &container.plaintext).or(self.content.as_deref())
+    }
+
     /// Returns whether the image still lacks its content, so that no volume can start from it.
     pub fn is_incomplete(&self) -> bool {
         self.source.is_some() || self.download.is_some() && self.content.is_none()

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{CopiedFrom, Detail, Failure, HostAssignment, Object, RestoredFrom};
+use crate::core::version::ClusterVersion;
 
 /// Internal state of a volume.
 #[serde_with::skip_serializing_none]
@@ -70,14 +71,27 @@ pub struct ImportedTpm {
     pub uefi_variables: Option<String>,
 }
 
-/// A file that was uploaded to an encrypted volume and is stored in a LUKS container.
+/// A file in a LUKS container: an upload to an encrypted volume, or an encrypted image.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct EncryptedUpload {
-    /// The uid of the volume, from which the container's key is derived.
-    pub volume: Uuid,
+    /// The id from which the container's key is derived: the uid of an image, or [`EncryptedUpload::key_id_for`] a volume.
+    #[serde(rename = "volume")]
+    pub key_id: Uuid,
     /// The file in the container.
     pub plaintext: BlobSpec,
+}
+
+impl EncryptedUpload {
+    /// Returns the id of the key for an upload to a volume. Every host that uses an image of the upload gets that key, so it must not
+    /// open the volume. Before images could be encrypted, it was the volume's own.
+    pub fn key_id_for(volume: Uuid, version: ClusterVersion) -> Uuid {
+        if version >= ClusterVersion::WITH_ENCRYPTED_IMAGES {
+            Uuid::from_u128(!volume.as_u128())
+        } else {
+            volume
+        }
+    }
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref)] // serde asks for it

@@ -127,7 +127,7 @@ fn server_addresses(object: &Object) -> Vec<IpAddr> {
 /// Returns the public keys of a host's tunnels; `None` if it is revoked.
 fn tunnel_keys(object: &Object) -> Option<Vec<(&u32, &String)>> {
     let Detail::Host(host) = &object.detail else { return None };
-    (!host.is_revoked()).then(|| host.uplink.tunnels.iter().flat_map(|report| &report.keys).collect())
+    (!host.is_revoked()).then(|| host.uplink.tunnel_keys().collect())
 }
 
 fn own_addresses(object: &Object) -> Vec<IpAddr> {

@@ -491,6 +491,7 @@ fn overdue_capture_and_resize_can_succeed() {
         volume,
         epoch: 1,
         image: image_uid,
+        encrypted: None,
         content: rempart_api::storage::BlobSpec {
             sha256: "a".repeat(64),
             format: rempart_api::storage::BlobFormat::Qcow2,

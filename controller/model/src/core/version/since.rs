@@ -117,6 +117,7 @@ impl Command {
             Self::HostSeen(seen) if seen.report.virtualization.guest_hardware.is_some() => {
                 ClusterVersion::WITH_GUEST_HARDWARE
             }
+            Self::Capture(capture) if capture.encrypted.is_some() => ClusterVersion::WITH_ENCRYPTED_IMAGES,
             Self::Fill(fill) if fill.encrypted.is_some() => ClusterVersion::WITH_ENCRYPTED_UPLOADS,
             Self::Network(command) => command.since(),
             Self::HostAddresses(_) => ClusterVersion::WITH_HOST_ADDRESSES,

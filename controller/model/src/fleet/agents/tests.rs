@@ -11,7 +11,7 @@ use crate::fixture::*;
 use crate::fleet::placement;
 
 const OLD: &str = "0.3.0";
-const CURRENT: &str = "0.5.0";
+const CURRENT: &str = "0.6.0";
 const NO_ROUTES: &str = "too old for NAT gateways and routes through instances";
 
 impl World {

@@ -7,24 +7,26 @@
 //!
 //! Invariants: a volume is copied to one image at a time, and stays on its host meanwhile, even if deleted. Only the volume's own
 //! data becomes the image's content, so a host cannot set the digest of an image that it was not asked for. An instance may be
-//! started meanwhile: its host serialises the two.
+//! started meanwhile: its host serialises the two. The image of an encrypted volume is encrypted.
 
 use std::sync::Arc;
 
 use rempart_api::{ErrorCode, Phase};
 use uuid::Uuid;
 
+use crate::core::agents::AgentFeature;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::CaptureCommand;
 use crate::core::conflicts::Operation;
 use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
 use crate::core::object::instance::is_on;
-use crate::core::object::{Detail, ImageCapture, ImageDetail, Object};
+use crate::core::object::{Detail, ImageCapture, ImageDetail, Object, VolumeDetail};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::core::stored_failures::VOLUME_LOST;
 use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 use crate::storage::volumes::apply::check_data_exists;
 
 impl Tx {
@@ -53,12 +55,12 @@ impl Tx {
         }
         check_data_exists(&source.urn, volume_detail)?;
         if volume_detail.encrypted {
-            return Err(Refusal::conflict(message!(
-                "image.source-encrypted",
-                "{} is encrypted, but images are not; to create an unencrypted image, copy a snapshot of it to a volume with an \
-                 unencrypted SKU and create the image from that volume",
-                source.urn
-            )));
+            self.check_encrypted_source(source, volume_detail, is_unused)?;
+            if is_unused {
+                detail.content.clone_from(&volume_detail.content);
+                detail.encrypted.clone_from(&volume_detail.encrypted_upload);
+                return Ok(());
+            }
         }
         self.state.check_conflicts(Operation::CreateImage, source)?;
         if let Some(user) = self.state.referrers(&source.urn).find(|user| is_on(user)) {
@@ -80,6 +82,46 @@ impl Tx {
         Ok(())
     }
 
+    /// Refuses an image that would protect the data of an encrypted volume less than the volume does.
+    fn check_encrypted_source(
+        &self,
+        source: &Object,
+        volume: &VolumeDetail,
+        is_unused: bool,
+    ) -> Result<(), Refusal> {
+        // The hosts of the image would get the key of this upload, which is also the volume's.
+        let has_volume_key =
+            volume.encrypted_upload.as_ref().is_some_and(|upload| upload.key_id == source.uid);
+        if self.state.core.version < ClusterVersion::WITH_ENCRYPTED_IMAGES || is_unused && has_volume_key {
+            return Err(Refusal::conflict(message!(
+                "image.source-encrypted",
+                "{} is encrypted, but images are not; to create an unencrypted image, copy a snapshot of it to a volume with an \
+                 unencrypted SKU and create the image from that volume",
+                source.urn
+            )));
+        }
+        if volume.customer_key.is_some() {
+            return Err(Refusal::conflict(message!(
+                "image.source-customer-key",
+                "{} has a key that only you hold, but the operator holds the keys of images; to accept that, copy a snapshot of it \
+                 with --decrypt to a volume of another SKU, and create the image from that volume",
+                source.urn
+            )));
+        }
+        let feature = AgentFeature::EncryptedImages;
+        if !is_unused && source.placement().is_some_and(|on| self.state.lacks(&on.host, feature)) {
+            let why = message!(
+                "image.agent-too-old",
+                "{} is encrypted, and its host has an agent that is too old to copy it; an operator must first upgrade that agent to \
+                 {} or later",
+                source.urn,
+                feature.release()
+            );
+            return Err(Refusal::conflict(why).with_code(ErrorCode::AgentTooOld, [source.urn.clone()]));
+        }
+        Ok(())
+    }
+
     /// Sets an image's content to the finished copy of its volume.
     pub(crate) fn capture(&mut self, capture: &CaptureCommand) -> Outcome {
         let obsolete = || {
@@ -90,7 +132,9 @@ impl Tx {
         };
         let volume = self.bound(capture.volume, &capture.host, capture.epoch).ok_or_else(obsolete)?;
         let requested_image = match &volume.detail {
-            Detail::Volume(detail) => detail.capture.as_ref().map(|pending| pending.image),
+            Detail::Volume(detail) if detail.encrypted == capture.encrypted.is_some() => {
+                detail.capture.as_ref().map(|pending| pending.image)
+            }
             _ => None,
         };
         if requested_image != Some(capture.image) {
@@ -100,6 +144,7 @@ impl Tx {
             self.state.by_uid(capture.image).map(|image| (**image).clone()).ok_or_else(obsolete)?;
         let Detail::Image(detail) = &mut image.detail else { return Err(obsolete()) };
         detail.content = Some(Arc::new(capture.content.clone()));
+        detail.encrypted.clone_from(&capture.encrypted);
         detail.source = None;
         self.resume(&mut image);
         image.status.enter(Phase::Active, self.now);

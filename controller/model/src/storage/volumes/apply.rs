@@ -10,7 +10,7 @@ use super::space::SpaceRequest;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::{FillCommand, VolumeReport};
 use crate::core::conflicts::Operation;
-use crate::core::object::{Detail, Object, VolumeDetail};
+use crate::core::object::{Detail, EncryptedUpload, Object, VolumeDetail};
 use crate::core::planted::planted;
 use crate::core::refusal::{Faults as _, Refusal};
 use crate::core::spec::{Spec, check_digest};
@@ -47,10 +47,9 @@ impl Tx {
             if let Some(why) = image_detail.why_incomplete(&image.urn) {
                 return Err(Refusal::conflict_at("/spec/sourceImageRef", why));
             }
-            let needed_gb =
-                image_detail.content.as_ref().map_or(u64::from(image_detail.size_gb), |content| {
-                    content.virtual_size_bytes.div_ceil(1 << 30)
-                });
+            let needed_gb = image_detail.disk().map_or(u64::from(image_detail.size_gb), |content| {
+                content.virtual_size_bytes.div_ceil(1 << 30)
+            });
             if u64::from(new.size_gb) < needed_gb {
                 let why = message!(
                     "volume.smaller-than-image",
@@ -60,6 +59,8 @@ impl Tx {
                 return Err(Refusal::invalid_at("/spec/sizeGB", why));
             }
             detail.content.clone_from(&image_detail.content);
+            detail.encrypted_upload.clone_from(&image_detail.encrypted);
+            detail.encrypted |= image_detail.encrypted.is_some();
             detail.boot = Some(spec.boot.unwrap_or_default());
         }
         if let Some(Spec::BlockStorage(old)) = old
@@ -119,8 +120,11 @@ impl Tx {
             return Ok(Answer::Accepted);
         }
         // The volume was replaced during the upload, so its key does not open the container.
-        let is_replaced =
-            fill.encrypted.as_ref().is_some_and(|upload| upload.volume != object.uid || !detail.encrypted);
+        let key_ids = [object.uid, EncryptedUpload::key_id_for(object.uid, self.state.core.version)];
+        let is_replaced = fill
+            .encrypted
+            .as_ref()
+            .is_some_and(|upload| !key_ids.contains(&upload.key_id) || !detail.encrypted);
         if is_replaced
             || has_source
             || detail.content.is_some()

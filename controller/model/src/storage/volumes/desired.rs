@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use rempart_api::fleet::VolumePool;
-use rempart_api::storage::{BlobFormat, BlobSpec, BlockStorageSpec, BootMode, VolumeLimits};
+use rempart_api::storage::{BlobSpec, BlockStorageSpec, BootMode, VolumeLimits};
 use rempart_api::upload::UploadState;
 use rempart_api::{Reference, Urn};
 use uuid::Uuid;
 
-use crate::core::object::{CopiedFrom, Detail, ImportedTpm, Object, VolumeDetail};
+use crate::core::object::{CopiedFrom, Detail, EncryptedUpload, ImportedTpm, Object, VolumeDetail};
 use crate::core::state::State;
 use crate::storage::snapshots::desired::{DesiredSnapshot, desired_snapshot, restore};
 
@@ -27,8 +27,8 @@ pub struct DesiredVolume {
     pub size_bytes: u64,
     /// The initial content; `None` means blank.
     pub content: Option<Arc<BlobSpec>>,
-    /// If `content` is a LUKS container: the format of the image in it.
-    pub encrypted_content: Option<BlobFormat>,
+    /// Set if `content` is a LUKS container.
+    pub encrypted_content: Option<Box<EncryptedUpload>>,
     /// The image it is to be copied to.
     pub capture: Option<Uuid>,
     /// The volume's snapshots.
@@ -100,7 +100,7 @@ impl State {
             present: !object.is_deleting() || self.is_needed(object),
             size_bytes: u64::from(spec.size_gb) << 30,
             content: volume.content.clone(),
-            encrypted_content: volume.encrypted_upload.as_ref().map(|upload| upload.plaintext.format),
+            encrypted_content: volume.encrypted_upload.clone(),
             capture: volume.capture.as_ref().map(|capture| capture.image),
             snapshots: self
                 .snapshots_of(&object.urn)
