@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::failover::FAILOVER;
 use crate::protection::DELETION_PROTECTION;
 use crate::settings::{self, KEEP_OMITTED};
-use crate::storage::ENCRYPTION;
+use crate::storage::{ENCRYPTION, REQUIRE_ENCRYPTION};
 use crate::{Kind, ResourceView, StringMap};
 
 /// Member of a status: the extensions that are in force although the last PUT omitted them.
@@ -22,6 +22,7 @@ pub fn extensions(kind: Kind) -> &'static [&'static str] {
         Kind::Instance => &[DELETION_PROTECTION, FAILOVER],
         Kind::BlockStorage | Kind::PublicIp => &[DELETION_PROTECTION],
         Kind::StorageSku => &[ENCRYPTION],
+        Kind::Tenant => &[REQUIRE_ENCRYPTION],
         _ => &[],
     }
 }

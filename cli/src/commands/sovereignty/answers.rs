@@ -245,6 +245,10 @@ fn encryption(evidence: &Evidence) -> Text {
         names(chosen.map(|(name, _)| name.clone()))
     };
     match (&*sku_names(true), &*sku_names(false)) {
+        _ if evidence.requires_encryption => text(
+            "Yes: the operator requires it, whatever the storage SKU",
+            "Oui : l'opérateur l'impose, quel que soit le SKU de stockage",
+        ),
         ("", _) => text(
             "No: no storage SKU enables encryption",
             "Non : aucun SKU de stockage n'active le chiffrement",

@@ -5,7 +5,7 @@ use rempart_api::backup::BackupTargetSpec;
 use rempart_api::cluster::ReplicaReport;
 use rempart_api::fleet_network::FleetNetwork;
 use rempart_api::installation::Installation;
-use rempart_api::storage::ENCRYPTION;
+use rempart_api::storage::{ENCRYPTION, REQUIRE_ENCRYPTION};
 use rempart_api::{Kind, Urn};
 
 use super::components::SoftwareComponent;
@@ -19,6 +19,8 @@ pub(super) struct Evidence {
     pub(super) targets: Vec<(String, BackupTargetSpec)>,
     /// Storage SKUs, and how they encrypt.
     pub(super) storage: Vec<(String, String)>,
+    /// Whether the volumes of all tenants are encrypted, whatever their SKU.
+    pub(super) requires_encryption: bool,
     pub(super) components: Vec<SoftwareComponent>,
     /// The checkpoint and the stream of the audit trail; `None` if they cannot be read.
     pub(super) audit: Option<TreeStatus>,
@@ -39,6 +41,7 @@ impl Evidence {
             let mode = view.extensions.as_ref().and_then(|extensions| extensions.get(ENCRYPTION));
             (view.metadata.name, mode.map_or("none", String::as_str).to_owned())
         });
+        let shared = session.get(&Urn::global(Kind::Tenant, SHARED_TENANT)).await?.all_extensions();
         let audit = session.client.audit_tree(None, 0).await.ok();
         let network = session.client.fleet_network().await;
         Ok(Evidence {
@@ -46,6 +49,7 @@ impl Evidence {
             status,
             targets: targets.collect(),
             storage: storage.collect(),
+            requires_encryption: shared.get(REQUIRE_ENCRYPTION).is_some_and(|value| value == "on"),
             components: parts,
             audit,
         })

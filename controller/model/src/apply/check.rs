@@ -11,8 +11,7 @@ use rempart_api::hardware::{PROFILE, SMBIOS_UUID, WATCHDOG};
 use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::sku::DEFAULT;
 use rempart_api::snapshot::COPIED_FROM;
-use rempart_api::storage::DECRYPT;
-use rempart_api::storage::{BANDWIDTH, ENCRYPTION, LIMITS, POOL};
+use rempart_api::storage::{BANDWIDTH, DECRYPT, ENCRYPTION, LIMITS, POOL, REQUIRE_ENCRYPTION};
 use rempart_api::{ErrorCode, Kind, Parts, Reference, StringMap, Urn, provider_network};
 
 use crate::core::command::PutCommand;
@@ -108,13 +107,17 @@ impl Tx {
                 || [PROFILE, WATCHDOG, SMBIOS_UUID].contains(&key.as_str())
                     && is_instance_at(ClusterVersion::WITH_HARDWARE_PROFILES)
                 || *key == SMTP && has_smtp
+                || *key == REQUIRE_ENCRYPTION
+                    && urn.kind() == Kind::Tenant
+                    && self.state.core.version >= ClusterVersion::WITH_REQUIRED_ENCRYPTION
                 || *key == rempart_api::upload::UPLOAD && has_upload
                 || *key == provider_network::EXTENSION && self.state.can_be_bridged(urn.kind())
                 || *key == DELETION_PROTECTION && self.can_be_protected(urn.kind())
                 || *key == KEPT && self.state.core.version >= ClusterVersion::WITH_KEPT_SAFEGUARDS
         };
         for key in put.extensions.keys().filter(|key| !operators && is_known(key)) {
-            let is_switch = [DELETION_PROTECTION, WATCHDOG, DECRYPT].contains(&key.as_str());
+            let is_switch =
+                [DELETION_PROTECTION, WATCHDOG, DECRYPT, REQUIRE_ENCRYPTION].contains(&key.as_str());
             if is_switch && !["on", "off"].contains(&put.extensions[key].as_str()) {
                 faults.push(FieldError::extension(
                     key,

@@ -1,20 +1,20 @@
-//! Volume encryption. A volume is encrypted if its storage SKU required it at creation, or if it is a copy of an encrypted volume.
-//! Later changes to the SKU have no effect.
+//! Volume encryption. A volume is encrypted if its storage SKU or its tenant required it at creation, or if it is a copy of an
+//! encrypted volume. Later changes to either have no effect.
 //!
 //! Keys are not in `State`. Controllers derive each volume's key from the root key and its uid, so a restored cluster also has the
 //! keys of volumes created after its backup. Alternatively the tenant holds the key and supplies it (`storage/volumes/unlock.rs`).
 
-use rempart_api::Kind;
 use rempart_api::backup::RESTORED_FROM;
 use rempart_api::snapshot::COPIED_FROM;
-use rempart_api::storage::{DECRYPT, ENCRYPTION};
+use rempart_api::storage::{DECRYPT, ENCRYPTION, REQUIRE_ENCRYPTION};
 use rempart_api::workflow::predecessors;
+use rempart_api::{Kind, Urn};
 
 use crate::core::command::PutCommand;
 use crate::core::object::{BackupDisk, Detail, Object};
 use crate::core::refusal::FieldError;
 use crate::core::spec::Spec;
-use crate::core::state::State;
+use crate::core::state::{SHARED_TENANT, State};
 use crate::core::version::ClusterVersion;
 
 const LUKS: &str = "luks";
@@ -42,13 +42,20 @@ impl State {
         sku.extensions.get(extension).map(String::as_str)
     }
 
-    /// Sets the encryption mode of a new volume from its SKU, and from the boot volume that it replaces in a rebuild.
+    fn requires_encryption(&self, volume: &Urn) -> bool {
+        let names = [volume.tenant(), SHARED_TENANT].into_iter();
+        let mut tenants = names.filter_map(|name| self.get(&Urn::global(Kind::Tenant, name)));
+        tenants.any(|tenant| tenant.extensions.get(REQUIRE_ENCRYPTION).is_some_and(|value| value == "on"))
+    }
+
+    /// Sets the encryption mode of a new volume from its SKU and its tenant, and from the boot volume that it replaces in a rebuild.
     pub(crate) fn admit_encryption(&self, volume: &mut Object) {
         let mode = self
             .sku_extension(volume, ENCRYPTION)
             .filter(|_| self.core.version >= ClusterVersion::WITH_ENCRYPTION);
         if let Detail::Volume(detail) = &mut volume.detail {
-            detail.encrypted = matches!(mode, Some(LUKS | CUSTOMER_KEY));
+            detail.encrypted =
+                matches!(mode, Some(LUKS | CUSTOMER_KEY)) || self.requires_encryption(&volume.urn);
             detail.customer_key = (mode == Some(CUSTOMER_KEY)).then(Box::default);
         }
         let is_copy = [COPIED_FROM, RESTORED_FROM].iter().any(|key| volume.extensions.contains_key(*key));

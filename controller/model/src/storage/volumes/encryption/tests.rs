@@ -1,10 +1,12 @@
-use rempart_api::storage::{DECRYPT, ENCRYPTION};
+use rempart_api::storage::{BlobFormat, BlobSpec, DECRYPT, ENCRYPTION, REQUIRE_ENCRYPTION};
 use rempart_api::{Kind, Urn};
 use serde_json::json;
 
 use crate::Outcome;
-use crate::core::command::{Command, ObjectReport};
+use crate::core::command::{CaptureCommand, Command, FillCommand, ObjectReport};
+use crate::core::object::EncryptedUpload;
 use crate::core::transition::{Step, current_step};
+use crate::core::version::ClusterVersion;
 use crate::desired::DesiredObject;
 use crate::fixture::*;
 
@@ -71,6 +73,35 @@ fn a_copy_keeps_the_encryption_of_its_source_unless_the_request_waives_it() {
     }
 }
 
+fn require(world: &mut World, tenant: &str, value: &str) -> Outcome {
+    let mut put = world.put_command(&Urn::global(Kind::Tenant, tenant), json!({ "owners": ["alice"] }));
+    put.extensions.insert(REQUIRE_ENCRYPTION.to_owned(), value.to_owned());
+    world.apply(Command::Put(put.into()))
+}
+
+#[test]
+fn a_requirement_encrypts_each_new_volume_of_its_tenant_or_of_all() {
+    let own = volume("x").tenant().to_owned();
+    assert!(require(&mut World::at(6).with_active_instance(), &own, "on").is_err());
+    for (tenant, applies) in [(own.as_str(), true), ("public", true), ("neighbour", false)] {
+        let mut world = World::with_active_instance();
+        assert!(format!("{:?}", require(&mut world, tenant, "true")).contains("on or off"));
+        require(&mut world, tenant, "on").unwrap();
+        world.created(&volume("data"), volume_spec(1));
+        world
+            .created(&in_workspace(Kind::Snapshot, "s"), json!({ "blockStorageRef": "block-storages/boot" }));
+        world.report("h1");
+        let mut put = world.put_command(&volume("copy"), volume_spec(100));
+        put.extensions.insert(rempart_api::snapshot::COPIED_FROM.to_owned(), "s".to_owned());
+        put.extensions.insert(DECRYPT.to_owned(), "on".to_owned());
+        world.apply(Command::Put(put.into())).unwrap();
+        require(&mut world, tenant, "off").unwrap();
+        world.created(&volume("late"), volume_spec(1));
+        let found = ["boot", "data", "copy", "late"].map(|name| is_encrypted(&world, name));
+        assert_eq!(found, [false, applies, applies, false], "{tenant}");
+    }
+}
+
 #[test]
 fn a_rebuild_keeps_the_encryption_that_the_sku_no_longer_has() {
     let mut world = World::for_workflows();
@@ -81,17 +112,73 @@ fn a_rebuild_keeps_the_encryption_that_the_sku_no_longer_has() {
     assert!(is_encrypted(&world, "web-boot") && is_encrypted(&world, "web-boot-2"));
 }
 
+fn image(name: &str) -> Urn {
+    Urn::in_tenant(Kind::Image, "t1", name)
+}
+
+fn blob(digit: &str, format: BlobFormat, size_bytes: u64) -> BlobSpec {
+    BlobSpec { sha256: digit.repeat(64), format, size_bytes, virtual_size_bytes: size_bytes }
+}
+
+fn put_image(world: &mut World, name: &str, from: &str) -> String {
+    let spec = json!({"blockStorageRef": format!("workspaces/w1/block-storages/{from}"), "cpuArchitecture": "amd64"});
+    format!("{:?}", world.put(&image(name), spec).err())
+}
+
+fn container(key_id: uuid::Uuid) -> Option<Box<EncryptedUpload>> {
+    Some(Box::new(EncryptedUpload { key_id, plaintext: blob("b", BlobFormat::Qcow2, 1 << 30) }))
+}
+
 #[test]
-fn an_image_of_an_encrypted_volume_is_refused() {
+fn an_image_of_an_encrypted_volume_is_encrypted_and_so_are_its_volumes() {
     let mut world = World::with_active_instance();
     put_sku(&mut world, "luks").unwrap();
     world.created(&volume("data"), volume_spec(1));
     world.updated(&instance("vm"), instance_with("boot", data_volumes(&["data"])));
     world.report("h1");
-    let image = Urn::in_tenant(Kind::Image, "t1", "leak");
-    let spec = json!({"blockStorageRef": "workspaces/w1/block-storages/data", "cpuArchitecture": "amd64"});
-    let refused = format!("{:?}", world.put(&image, spec));
-    assert!(refused.contains("is encrypted, but images are not"), "{refused}");
+    assert_eq!(put_image(&mut world, "golden", "data"), "None");
+    let [from, to] = [volume("data"), image("golden")].map(|urn| world.state.get(&urn).unwrap().uid);
+    // The container is larger than the disk in it.
+    let content = blob("a", BlobFormat::Raw, 3 << 30);
+    let capture = |encrypted| {
+        let (host, content) = ("h1".to_owned(), content.clone());
+        Command::Capture(CaptureCommand { host, volume: from, epoch: 1, image: to, content, encrypted })
+    };
+    world.apply(capture(None)).unwrap_err();
+    world.done(capture(container(to)));
+    let status = world.status(&image("golden"));
+    assert_eq!((&status["encrypted"], &status["sizeMB"]), (&json!(true), &json!(1024)));
+
+    put_sku(&mut world, "none").unwrap();
+    let mut spec = volume_spec(1);
+    spec["sourceImageRef"] = json!("images/golden");
+    world.created(&volume("copy"), spec);
+    assert!(is_encrypted(&world, "copy"));
+    assert_eq!(put_image(&mut world, "second", "copy"), "None");
+    assert_eq!(world.status(&image("second"))["encrypted"], true);
+}
+
+#[test]
+fn an_upload_becomes_an_image_only_if_that_reveals_no_other_key() {
+    let mut world = World::with_active_instance();
+    for (name, mode, has_own_key, expected) in [
+        ("a", "luks", true, "None"),
+        ("b", "luks", false, "images are not"),
+        ("c", "customer-key", true, "only you hold"),
+    ] {
+        put_sku(&mut world, mode).unwrap();
+        world.created(&volume(name), volume_spec(1));
+        let uid = world.state.get(&volume(name)).unwrap().uid;
+        let key_id = if has_own_key { EncryptedUpload::key_id_for(uid, ClusterVersion::NEWEST) } else { uid };
+        let fill = FillCommand {
+            urn: volume(name),
+            content: blob("a", BlobFormat::Raw, 1 << 20),
+            encrypted: container(key_id),
+        };
+        world.apply(Command::Fill(fill)).unwrap();
+        let outcome = put_image(&mut world, name, name);
+        assert!(outcome.contains(expected), "{outcome}");
+    }
 }
 
 #[test]
