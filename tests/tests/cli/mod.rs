@@ -414,6 +414,10 @@ fn operators(fixture: &Fixture) {
 
 /// Checks that the report cites a source for each known fact, and invents no others.
 fn sovereignty(operator: &CliUser) {
+    let required = "{metadata: {kind: tenant, name: public}, spec: {owners: [system]}, \
+                    extensions: {rempart.storage/require-encryption: \"on\"}}";
+    let output = operator.pipes(required, "apply -f -");
+    assert_eq!(output.code, Some(0), "{output:?}");
     let page = operator.home.join("report.html");
     let output = operator.run(&format!("sovereignty -o json --page {}", page.display()));
     let report: Value =
@@ -431,6 +435,7 @@ fn sovereignty(operator: &CliUser) {
     assert!(known == true && text.contains("Only other controllers"), "{text}");
     let (_, paths) = answer_to("Where does data cross the network in clear text?");
     assert!(paths.contains("guests' packets between hosts"), "{paths}");
+    assert!(answer_to("Are new disks encrypted?").1.contains("the operator requires it"));
     assert_eq!(answer_to("Who manufactured the servers and their firmware?").0, false);
     let page = std::fs::read_to_string(page).expect("the page");
     assert!(

@@ -167,6 +167,15 @@ async fn plain_put_keeps_the_safeguards_that_it_omits() {
     fixture.operator.put(&sku, &json!({ "extensions": extensions, "spec": spec })).await.expect("created");
     let (_, view) = fixture.operator.put(&sku, &json!({ "spec": spec })).await.expect("accepted");
     assert_eq!(json!(view.extensions), extensions);
+
+    let (acme, spec) = (Urn::global(Kind::Tenant, "acme"), json!({ "owners": ["alice"] }));
+    let required =
+        |value| json!({ "extensions": { rempart_api::storage::REQUIRE_ENCRYPTION: value }, "spec": spec });
+    fixture.operator.put(&acme, &required("on")).await.expect("accepted");
+    fixture.operator.put(&acme, &json!({ "spec": spec })).await.expect("accepted");
+    alice.put(&acme, &required("off")).await.expect_err("only an operator may");
+    let (_, view) = alice.put(&volume("late"), &json!({ "spec": body["spec"] })).await.expect("created");
+    assert_eq!(view.status.expect("a status")["encrypted"], true);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
