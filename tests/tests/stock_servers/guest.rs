@@ -101,8 +101,11 @@ impl Guest<'_> {
     /// Asserts that the guest is intact and confined on `host`, and that migrations have left nothing behind. Returns the
     /// number of its records.
     pub(super) async fn assert_only_on(&self, host: usize) -> usize {
+        // Another guest may have volumes on the other server.
+        let own = self.servers.on(host, &format!("ls {VOLUMES} | cut -c-36 | paste -sd'|'"));
         for server in SERVERS {
-            let left = if server == host { "overlay|merged|unfinished" } else { "." };
+            let temporary = "overlay|merged|unfinished";
+            let left = if server == host { temporary } else { &format!("{temporary}|{own}") };
             wait_on(self.servers, server, &format!("! ls {VOLUMES} | grep -E '{left}'"));
         }
         let qemu = self.servers.on(host, "ps -ww -C qemu-system-x86 -o label:80=,user:20=,args=");
