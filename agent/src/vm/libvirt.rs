@@ -12,7 +12,7 @@
 //!   [`CallTimeout`](call::Patience). A call that ended as `Unavailable` may still have had its effect.
 //! - `virt`'s handles are never dropped by `virt` (which panics if libvirt objects), nor on libvirt's event thread.
 
-use super::definition::{self, target_name};
+use super::definition::{self, DefinitionError, target_name};
 use super::{
     ChangedDomains, Domain, Guest, GuestDisk, GuestNic, GuestRequest, HostShutdown, Hypervisor,
     HypervisorError, HypervisorSurvey, RunningDomain,
@@ -154,6 +154,17 @@ impl Libvirt {
         call_metrics::record(action, Some(uuid), start, &outcome);
         outcome
     }
+
+    /// Sets the value of the secret that `document` defines for a volume or a storage pool.
+    fn set_secret(
+        &self,
+        owner: Uuid,
+        document: fn(Uuid) -> Result<String, DefinitionError>,
+        value: Vec<u8>,
+    ) -> Result<(), HypervisorError> {
+        let result = self.call(CallTimeout::Query, move |link| secrets::set(link, &document(owner)?, &value));
+        result.map_err(|failure| failure.for_domain("take the key", owner))
+    }
 }
 
 impl Hypervisor for Libvirt {
@@ -200,27 +211,15 @@ impl Hypervisor for Libvirt {
     }
 
     fn set_key(&self, volume: Uuid, key: &VolumeKey) -> Result<(), HypervisorError> {
-        let key = key.clone();
-        let result = self.call(CallTimeout::Query, move |link| {
-            secrets::set(link, &definition::write_secret(volume)?, key.text().as_bytes())
-        });
-        result.map_err(|failure| failure.for_domain("take the key", volume))
+        self.set_secret(volume, definition::write_secret, key.text().into())
     }
 
     fn set_tpm_key(&self, volume: Uuid, key: &VolumeKey) -> Result<(), HypervisorError> {
-        let key = key.clone();
-        let result = self.call(CallTimeout::Query, move |link| {
-            secrets::set(link, &definition::write_tpm_secret(volume)?, key.text().as_bytes())
-        });
-        result.map_err(|failure| failure.for_domain("take the key", volume))
+        self.set_secret(volume, definition::write_tpm_secret, key.text().into())
     }
 
     fn set_ceph_key(&self, pool: Uuid, key: &[u8]) -> Result<(), HypervisorError> {
-        let key = key.to_vec();
-        let result = self.call(CallTimeout::Query, move |link| {
-            secrets::set(link, &definition::write_ceph_secret(pool)?, &key)
-        });
-        result.map_err(|failure| failure.for_domain("take the key", pool))
+        self.set_secret(pool, definition::write_ceph_secret, key.to_vec())
     }
 
     fn forget_key(&self, volume: Uuid) -> Result<(), HypervisorError> {
