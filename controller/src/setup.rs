@@ -212,8 +212,8 @@ fn create_cluster(arguments: &SetupArgs) -> anyhow::Result<()> {
     write(server, default_settings(1, internal, public_name.as_deref()), "rempart-controller setup")
 }
 
-/// Returns the file in which `setup` leaves the first recovery kit, unless it wraps the root key. That does not count as fetching it, since it is still on a
-/// controller.
+/// Returns the file in which `setup` writes the first recovery kit if the root key is not wrapped. Writing it does not count as
+/// fetching it, since it is still on a controller.
 fn kit_path(cluster: uuid::Uuid) -> PathBuf {
     Path::new("/root").join(RecoveryKit::file_name(cluster))
 }

@@ -189,7 +189,7 @@ impl ClusterDir {
         })
     }
 
-    /// Returns the protection in `root.wrapped`. It still counts while a copy of `root.key` lies beside it.
+    /// Returns the protection in `root.wrapped`, even if `root.key` exists too.
     ///
     /// # Errors
     /// When that file cannot be read.
