@@ -119,6 +119,9 @@ pub struct RunArgs {
     /// Subjects who are operators of this installation.
     #[arg(long, env = "REMPART_OPERATORS", value_delimiter = ',', default_value = "operator")]
     pub operators: Vec<String>,
+    /// File in which the controller keeps a current token of the first operator. The packaged service sets it to a file in memory.
+    #[arg(long, env = "REMPART_OPERATOR_TOKEN_FILE")]
+    pub operator_token_file: Option<PathBuf>,
     /// TOML file that lists the OpenID Connect issuers whose tokens are accepted in addition to Rempart's own; see
     /// operating/authentication.md.
     #[arg(long, env = "REMPART_OIDC_ISSUERS", value_parser = Issuers::read)]

@@ -12,6 +12,7 @@ mod core;
 mod exposure;
 mod internal;
 mod leader_tasks;
+mod operator_token;
 mod services;
 mod serving;
 

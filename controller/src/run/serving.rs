@@ -66,6 +66,7 @@ impl RunningController {
             follow_members(core.node.clone(), core.peers.clone(), core.cluster_dir.clone()),
         );
         background.spawn("leader probe", services.service.clone().probe());
+        super::operator_token::spawn(&mut background, settings, &core.cluster_dir)?;
         leader_tasks::spawn(&mut background, settings, explicit_settings, &core, &services)?;
         let web = listeners.web_tls.as_ref().and_then(WebTls::validity);
         let listening = listen(settings, &core, &services, listeners)?;

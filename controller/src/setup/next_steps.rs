@@ -6,7 +6,6 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use rempart_controller::auth::TokenAudience;
 use rempart_controller::config::{RunArgs, ServerOptions};
 use rempart_controller::pki::ClusterDir;
 use rempart_controller::pki::token::{JoinScope, mint};
@@ -25,8 +24,8 @@ const FIRST_TENANT: &str = "main";
 /// The first tenant's workspace.
 const WORKSPACE: &str = "default";
 const JOIN_TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
-/// Root on this server has the token signing key, so a long-lived token adds no exposure.
-const OPERATOR_TOKEN_LIFETIME: Duration = Duration::from_secs(90 * 24 * 3600);
+/// The file in memory in which the packaged service keeps the operator's token.
+const OPERATOR_TOKEN_FILE: &str = "/run/rempart-controller/operator.token";
 /// A majority of three goes on when one is lost.
 const CONTROLLERS: u32 = 3;
 
@@ -55,8 +54,8 @@ pub(super) fn run_guests(installed: &RunArgs, server: &ServerOptions) -> anyhow:
 
 /// Gives root a context of the command line, and the first tenant, which the operator owns.
 pub(super) fn set_up_operator(installed: &RunArgs, tenant: &str) -> anyhow::Result<()> {
-    let Some((url, operator, token)) = operator_access(installed)? else { return Ok(()) };
-    if !add_context(installed, url, tenant, &token)? {
+    let Some((url, operator)) = operator_access(installed)? else { return Ok(()) };
+    if !add_context(installed, url, tenant)? {
         let tenant_of_operator = serde_json::json!({
             "metadata": { "kind": "tenant", "name": tenant },
             "spec": { "owners": [operator] },
@@ -80,13 +79,13 @@ pub(super) fn set_up_operator(installed: &RunArgs, tenant: &str) -> anyhow::Resu
 
 /// Gives root a context of the command line for a recovered cluster, which has its tenants already.
 pub(super) fn set_up_recovered_operator(installed: &RunArgs) -> anyhow::Result<()> {
-    let Some((url, _, token)) = operator_access(installed)? else { return Ok(()) };
-    add_context(installed, url, FIRST_TENANT, &token)?;
+    let Some((url, _)) = operator_access(installed)? else { return Ok(()) };
+    add_context(installed, url, FIRST_TENANT)?;
     print_line(&format!("Rempart is running at {url}, and you are its operator."))
 }
 
-/// Returns the API's URL, the first operator and a token for it, if the CLI can use them.
-fn operator_access(installed: &RunArgs) -> anyhow::Result<Option<(&str, &str, String)>> {
+/// Returns the API's URL and the first operator, if the CLI can use them.
+fn operator_access(installed: &RunArgs) -> anyhow::Result<Option<(&str, &str)>> {
     let (Some(url), Some(operator)) = (&installed.public_url, installed.operators.first()) else {
         return Ok(None);
     };
@@ -94,8 +93,7 @@ fn operator_access(installed: &RunArgs) -> anyhow::Result<Option<(&str, &str, St
         print_line(&format!("Rempart is running at {url}. Install the package rempart to use it."))?;
         return Ok(None);
     }
-    let dir = ClusterDir::new(&installed.cluster_dir);
-    Ok(Some((url, operator, dir.issuer()?.issue(TokenAudience::Api, operator, OPERATOR_TOKEN_LIFETIME)?)))
+    Ok(Some((url, operator)))
 }
 
 /// Tells the operator to take the first recovery kit away, unless that was done.
@@ -114,7 +112,7 @@ pub(super) fn print_kit_location(kit: &Path) -> anyhow::Result<()> {
 /// Writes the operator's CLI context with the first working combination of address and CA, and returns whether the tenant exists.
 ///
 /// The public name may not resolve yet, and this server may not trust the CA of the operator's certificate.
-fn add_context(installed: &RunArgs, url: &str, tenant: &str, token: &str) -> anyhow::Result<bool> {
+fn add_context(installed: &RunArgs, url: &str, tenant: &str) -> anyhow::Result<bool> {
     let by_address = super::url(&installed.internal_listen.ip().to_string());
     let authorities = match &installed.certificates.http_tls_cert {
         Some(certificate) => vec![None, Some(certificate.as_path())],
@@ -124,9 +122,9 @@ fn add_context(installed: &RunArgs, url: &str, tenant: &str, token: &str) -> any
     let write = |server: &str, authority: Option<&Path>| {
         let mut context = Command::new(CLI);
         context.args(["context", "add", "operator", "--replace", "--no-check", "--server", server]);
-        context.args(["--tenant", tenant, "--workspace", WORKSPACE, "--token-file", "-"]);
+        context.args(["--tenant", tenant, "--workspace", WORKSPACE, "--token-file", OPERATOR_TOKEN_FILE]);
         context.args(authority.iter().flat_map(|file| [Path::new("--ca-file"), file]));
-        run_with_input(context.stdout(Stdio::null()).stderr(Stdio::null()), token)
+        run_with_input(context.stdout(Stdio::null()), "")
     };
     for server in [url, &by_address] {
         for authority in &authorities {
