@@ -258,13 +258,12 @@ impl Backups {
                 archive.restore(&index, &mut output).await?;
                 output.finish().map_err(BackupError::Volume)?;
             }
-            RestoreDestination::Disk { image, reads_zeroes } => {
+            RestoreDestination::Disk(image) => {
                 let socket =
                     durable::unfinished(&self.volumes.data.volume_file(volume).with_extension("nbd"));
-                let mut output =
-                    NbdWriter::open(image, reads_zeroes, &socket).map_err(BackupError::Volume)?;
+                let mut output = NbdWriter::open(image, &socket).map_err(BackupError::Volume)?;
                 archive.restore(&index, &mut output).await?;
-                output.finish(size).map_err(BackupError::Volume)?;
+                output.finish().map_err(BackupError::Volume)?;
             }
         }
         Ok(firmware)

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use uuid::Uuid;
 
+mod cd;
 pub mod hostname;
 pub mod last_desired;
 pub mod migration;
@@ -17,6 +18,7 @@ mod tpm;
 mod upload;
 pub mod wire;
 
+pub use cd::{Cd, MAX_CD_DRIVES};
 pub use seed::{Seed, SeedNic, StaticAddresses};
 pub use tpm::{TpmState, VolumeTpm};
 pub use upload::Upload;
@@ -103,6 +105,11 @@ impl Digest {
     /// Returns the hexadecimal digits.
     pub fn as_str(&self) -> &str {
         &self.0
+    }
+
+    /// Returns the id under which the agent and its hypervisor keep the key of the file with this digest.
+    pub fn key_id(&self) -> Uuid {
+        Uuid::try_parse(&self.0[..32]).unwrap_or_default()
     }
 }
 
@@ -199,6 +206,9 @@ pub struct Volume {
     /// If `source` is a LUKS container: the format of the image in it. The volume is then a full copy of that image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encrypted_source: Option<ImageFormat>,
+    /// Whether a plain volume, or one with a base image, must be replaced with an encrypted copy that has none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub encrypting: bool,
     /// The image to capture the volume to, while no guest runs on it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capture: Option<Uuid>,
@@ -362,12 +372,9 @@ impl Instance {
 
     /// Returns the images in the CD drives.
     pub fn cds(&self) -> impl Iterator<Item = &Blob> {
-        self.hardware.iter().flat_map(|hardware| hardware.cd_drives.iter().flatten())
+        self.hardware.iter().flat_map(|hardware| hardware.cd_drives.iter().flatten()).map(|cd| &cd.image)
     }
 }
-
-/// The number of SATA ports for CD drives. The next ports are those of a config drive and of a SATA boot disk.
-pub const MAX_CD_DRIVES: u8 = 2;
 
 /// Guest-visible hardware, allocated once by the controllers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -392,9 +399,9 @@ pub struct Hardware {
     /// GPUs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gpus: Option<GuestGpus>,
-    /// The raw image in each CD drive; `None` for an empty one.
+    /// The content of each CD drive; `None` for an empty one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub cd_drives: Vec<Option<Blob>>,
+    pub cd_drives: Vec<Option<Cd>>,
     /// Whether the boot disk is on SATA and the NICs are e1000e.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub emulated_devices: bool,

@@ -137,12 +137,13 @@ impl Executor {
                 let origin = base.as_ref().map_or(VolumeOrigin::Blank, VolumeOrigin::Image);
                 self.create_volume(*volume, *size_bytes, origin)?;
             }
+            Action::EncryptVolume(volume) => self.disks.volume(*volume)?.encrypt()?,
             Action::GrowVolume { volume, size_bytes } => self.disks.volume(*volume)?.grow(*size_bytes)?,
             Action::GrowRunning { instance, volume, size_bytes } => {
                 self.check_responding(*volume)?;
                 // QEMU refuses to resize a disk with an inconsistent bitmap.
                 self.stop_tracking(*volume, Some(*instance));
-                self.reload_after(&[*volume], self.hypervisor.grow_disk(*instance, *volume, *size_bytes))?;
+                self.reload_after(&[*volume], self.grow_under_guest(*instance, *volume, *size_bytes))?;
             }
             Action::CopySnapshot { from, volume, size_bytes, base } => {
                 self.create_volume(*volume, *size_bytes, VolumeOrigin::Snapshot(*from, base.as_ref()))?;
@@ -202,10 +203,7 @@ impl Executor {
                 self.ledger.lock().release_former_volumes(guest.uuid)?;
             }
             Action::RecordPower(uid, record) => self.ledger.lock().record_power(*uid, record.clone())?,
-            Action::GiveKey(volume) => {
-                let key = self.ledger.keys().of(*volume).ok_or(ActionError::KeyMissing(*volume))?;
-                self.hypervisor.set_key(*volume, &key)?;
-            }
+            Action::GiveKey(volume) => self.give_key(*volume)?,
             Action::Start(_) | Action::StartWithGpus(..) | Action::Resume(_)
                 if !self.ledger.admission().state().allows_starts() =>
             {
@@ -230,7 +228,7 @@ impl Executor {
             Action::EnableLink(uid, tap) => self.hypervisor.enable_link(*uid, tap)?,
             Action::AttachDisk(uid, disk) => {
                 self.prepare_to_open(disk.volume)?;
-                self.hypervisor.attach_disk(*uid, disk)?;
+                self.hypervisor.attach_disk(*uid, &self.for_hot_plug(*uid, disk)?)?;
             }
             Action::DetachDisk { instance, volume } => {
                 self.check_responding(*volume)?;
@@ -240,8 +238,9 @@ impl Executor {
                 self.check_responding(disk.volume)?;
                 self.hypervisor.limit_disk(*uid, disk)?;
             }
-            Action::ChangeCd { instance, drive, image } => {
-                self.hypervisor.change_cd(*instance, *drive, image.as_deref())?
+            Action::ChangeCd { instance, drive, cd } => {
+                cd.as_ref().and_then(|cd| cd.key_id).map_or(Ok(()), |id| self.give_key(id))?;
+                self.hypervisor.change_cd(*instance, *drive, cd.as_ref())?;
             }
             Action::Resume(uid) => {
                 // Encrypted volumes are opened only now.
@@ -281,6 +280,7 @@ impl Executor {
 
     fn prepare_to_start(&self, guest: Uuid) -> Result<(), ActionError> {
         self.volumes_of(guest).into_iter().try_for_each(|volume| self.prepare_to_open(volume))?;
+        self.give_cd_keys(guest)?;
         self.check_out_tpm(guest)
     }
 

@@ -125,6 +125,11 @@ impl VolumeKeys {
         self.volumes.lock().get(&volume).map(|held| held.key.clone())
     }
 
+    /// Removes the key of a volume that stays plain, because its encryption was cancelled.
+    pub fn forget_unused(&self, volume: Uuid) {
+        self.volumes.lock().remove(&volume);
+    }
+
     /// Removes and returns the key of a deleted volume, if any.
     pub fn forget(&self, volume: Uuid) -> Option<VolumeKey> {
         self.sources.lock().remove(&volume);

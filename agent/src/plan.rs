@@ -31,10 +31,9 @@
 use crate::desired::{Blob, CopySource, Digest, Object, Restore, Seed, VolumePool};
 use crate::ledger::power::PowerRecord;
 use crate::ledger::{InstanceRecord, LedgerSnapshot};
-use crate::vm::{Guest, GuestDisk, GuestNic};
+use crate::vm::{Guest, GuestCd, GuestDisk, GuestNic};
 use crate::world::{HostContext, ObservedHost};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
@@ -93,6 +92,8 @@ pub enum Action {
         /// Content to start from.
         base: Option<Blob>,
     },
+    /// Replaces a volume that no guest has open with an encrypted copy.
+    EncryptVolume(Uuid),
     /// Grows a volume that no guest has open.
     GrowVolume {
         /// The volume's uid.
@@ -258,8 +259,8 @@ pub enum Action {
         instance: Uuid,
         /// The position of the drive.
         drive: u8,
-        /// The file in the image cache; `None` to eject.
-        image: Option<PathBuf>,
+        /// The new CD; `None` ejects the old one.
+        cd: Option<GuestCd>,
     },
     /// Resumes a paused guest.
     Resume(Uuid),
@@ -285,6 +286,7 @@ impl Action {
             Self::VerifyBase(_) => "verify base image",
             Self::LinkVolume(..) => "link volume",
             Self::CreateVolume { .. } => "create volume",
+            Self::EncryptVolume(_) => "encrypt volume",
             Self::GrowVolume { .. } => "grow volume",
             Self::GrowRunning { .. } => "grow running volume",
             Self::MergeOverlay { .. } => "merge overlay",
@@ -405,6 +407,8 @@ pub enum Obstacle {
     VolumeLost,
     /// The volume's file has a different base image than desired.
     VolumeMismatch,
+    /// The volume has been encrypted, but the controllers do not know that.
+    VolumeEncrypted,
     /// The uploaded volume has this checksum, which is not the expected one.
     UploadMismatch(String),
     /// The controllers do not know that the upload was completed with this checksum.

@@ -407,6 +407,7 @@ fn accept(context: &SessionContext, message: wire::Desired) -> Result<bool, Sess
     // Store the keys before any step that needs them is planned.
     door::keys(&message).for_each(|(volume, key)| context.ledger.keys().learn(volume, key));
     door::source_keys(&message).for_each(|(volume, key)| context.ledger.keys().learn_source(volume, key));
+    door::cd_keys(&message).for_each(|(id, key)| context.ledger.keys().learn(id, key));
     door::tpm_keys(&message).for_each(|(volume, key)| context.ledger.keys().learn_tpm(volume, key));
     let desired = door::desired(message).map_err(SessionEnd::Stale)?;
     for invalid in &desired.invalid {
@@ -415,12 +416,17 @@ fn accept(context: &SessionContext, message: wire::Desired) -> Result<bool, Sess
     let passed = desired.orders.iter().flatten().filter(|(_, order)| **order == door::OrphanOrder::LetGo);
     passed.for_each(|(volume, _)| _ = context.ledger.keys().forget(*volume));
     desired.volumes.iter().for_each(|volume| context.ceph.note_epoch(volume));
+    let volumes = Vec::from_iter(desired.volumes.iter().map(|volume| volume.uid));
     let (stamp, is_full) = (desired.stamp.clone(), desired.is_full);
     let outcome = {
         let mut ledger = context.ledger.lock();
         let outcome = ledger.accept(desired);
         if outcome.is_ok() {
             ledger.request_inventory(wants_inventory);
+            let accepted = ledger.snapshot().volumes;
+            let is_plain =
+                |uid: &uuid::Uuid| accepted.get(uid).is_some_and(|record| !record.volume.encrypted);
+            volumes.into_iter().filter(is_plain).for_each(|uid| context.ledger.keys().forget_unused(uid));
         }
         outcome
     };

@@ -165,7 +165,11 @@ impl ObservedHost {
             _ => {}
         }
         match driver.and_then(|driver| driver.observe()) {
-            Ok(file) => file.map(VolumeState::Exists),
+            Ok(None) => None,
+            Ok(Some(file)) => {
+                self.in_ceph.entry(uid).and_modify(|access| access.set_encryption(&file));
+                Some(VolumeState::Exists(file))
+            }
             Err(DiskError::NotLoaded) => Some(VolumeState::Unlinked),
             Err(error) => Some(VolumeState::Unreadable(error.to_string())),
         }

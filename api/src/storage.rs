@@ -13,7 +13,7 @@ pub const LIMITS: &str = "rempart.storage/limits";
 pub const BANDWIDTH: &str = "rempart.storage/bandwidth";
 
 /// Extension of a storage SKU: `luks` encrypts new volumes of this SKU; `customer-key` encrypts them with a key that the tenant holds
-/// and supplies ([`Unlock`]).
+/// and supplies ([`Unlock`]). On a volume, `luks` encrypts it even if it exists, and `none` cancels that while it is unfinished.
 pub const ENCRYPTION: &str = "rempart.storage/encryption";
 
 /// Extension of a new volume that is copied from a snapshot or restored from a backup. With `on`, it is encrypted only as its SKU says.
@@ -91,6 +91,9 @@ pub struct BlockStorageStatus {
     /// Whether the volume is encrypted at rest.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub encrypted: bool,
+    /// Whether the volume's encryption has been requested, and is not finished.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub encrypting: bool,
     /// Whether the volume uses a customer-managed key.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub customer_key: bool,

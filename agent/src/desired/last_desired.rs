@@ -16,7 +16,11 @@ pub fn volume(volume: &Volume) -> wire::Volume {
         epoch: volume.epoch,
         presence: presence(volume.presence).into(),
         size_bytes: volume.size_bytes,
-        source: volume.source.as_ref().filter(|_| volume.encrypted_source.is_none()).map(blob),
+        source: volume
+            .source
+            .as_ref()
+            .filter(|_| volume.encrypted_source.is_none() && !volume.encrypting)
+            .map(blob),
         request_id: String::new(),
         capture_image_uid: String::new(),
         origin: volume.origin.as_ref().map(origin),

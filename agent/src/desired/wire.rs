@@ -159,6 +159,15 @@ pub fn source_keys(message: &wire::Desired) -> impl Iterator<Item = (Uuid, Volum
     message.volumes.iter().filter_map(key)
 }
 
+/// Returns the keys of encrypted CDs, by their ids.
+pub fn cd_keys(message: &wire::Desired) -> impl Iterator<Item = (Uuid, VolumeKey)> {
+    let key = |drive: &wire::CdDrive| {
+        Some((Digest::parse(&drive.image.as_ref()?.sha256)?.key_id(), VolumeKey::new(&drive.key)?))
+    };
+    let hardware = message.instances.iter().filter_map(|instance| instance.hardware.as_ref());
+    hardware.flat_map(|hardware| &hardware.cd_drives).filter_map(key)
+}
+
 /// Converts the valid orders. An unknown action comes from a newer controller, and is ignored.
 fn orders(message: wire::OrphanOrders) -> BTreeMap<Uuid, OrphanOrder> {
     let order = |order: wire::OrphanOrder| {
@@ -212,6 +221,7 @@ fn volume(message: wire::Volume) -> Result<Volume, String> {
             .as_ref()
             .map_or(message.size_bytes, |encryption| encryption.size_bytes),
         encrypted: message.encryption.is_some(),
+        encrypting: message.encryption.as_ref().is_some_and(|encryption| encryption.in_place),
         customer_key: message.encryption.and_then(|encryption| encryption.customer_key),
         source: match presence {
             Presence::Present => message.source.map(blob).transpose()?,
@@ -391,14 +401,18 @@ fn hardware(message: wire::Hardware) -> Result<Hardware, String> {
     Ok(hardware)
 }
 
-fn cd_drives(drives: Vec<wire::CdDrive>) -> Result<Vec<Option<Blob>>, String> {
+fn cd_drives(drives: Vec<wire::CdDrive>) -> Result<Vec<Option<super::Cd>>, String> {
     ensure(
         drives.len() <= super::MAX_CD_DRIVES.into(),
         "the SATA controller has only two ports for CD drives",
     )?;
-    let mut images = drives.iter().filter_map(|drive| drive.image.as_ref());
-    ensure(images.all(|image| image.format() == wire::ImageFormat::Raw), "a CD must be a raw image")?;
-    drives.into_iter().map(|drive| drive.image.map(blob).transpose()).collect()
+    drives.into_iter().map(|drive| drive.image.map(cd).transpose()).collect()
+}
+
+fn cd(image: wire::Blob) -> Result<super::Cd, String> {
+    let encrypted = image.format() == wire::ImageFormat::Luks;
+    ensure(encrypted || image.format() == wire::ImageFormat::Raw, "a CD must be a raw image")?;
+    Ok(super::Cd { image: blob(image)?, encrypted })
 }
 
 fn gpus(wire::GuestGpus { model, count }: wire::GuestGpus) -> Result<GuestGpus, String> {

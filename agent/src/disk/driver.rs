@@ -48,10 +48,29 @@ pub trait VolumeDriver: Send + Sync {
     fn create(&self, size_bytes: u64, content: VolumeContent<'_>) -> Result<(), DiskError>;
     /// Grows the volume.
     fn grow(&self, size_bytes: u64) -> Result<(), DiskError>;
+    /// Replaces a volume without snapshots with an encrypted copy that has no base image. A crash leaves one of the two.
+    fn encrypt(&self) -> Result<(), DiskError>;
     /// Deletes the volume with its snapshots, its firmware state and the remains of interrupted steps.
     fn delete(&self) -> Result<(), DiskError>;
     /// Returns the volume's current content.
     fn open(&self) -> Result<ToolImage, DiskError>;
+
+    /// Writes zeroes to all that was never written, so that QEMU can decrypt a volume of librbd's.
+    fn fill_holes(&self) -> Result<(), DiskError> {
+        Ok(())
+    }
+    /// Returns whether that was done, so that the written ranges no longer tell data from zeroes.
+    fn has_filled_holes(&self) -> Result<bool, DiskError> {
+        Ok(false)
+    }
+    /// Extends such a volume with written zeroes while a guest has it open. It reports its old size until the growth has ended.
+    fn begin_filled_growth(&self, _size_bytes: u64) -> Result<(), DiskError> {
+        Ok(())
+    }
+    /// Ends that growth, if one has begun.
+    fn end_filled_growth(&self) -> Result<(), DiskError> {
+        Ok(())
+    }
 
     /// Prepares for this driver or the hypervisor to take a snapshot.
     fn prepare_snapshot(&self, _snapshot: Uuid) -> Result<(), DiskError> {
@@ -152,13 +171,8 @@ pub struct BaseImage {
 pub enum RestoreDestination<'a> {
     /// A qcow2 file that the restore creates, no larger than the volume.
     NewFile(&'a Path),
-    /// An empty disk of the volume's size.
-    Disk {
-        /// The disk.
-        image: &'a ToolImage,
-        /// Whether ranges that are not written read as zeroes.
-        reads_zeroes: bool,
-    },
+    /// A disk of the volume's size that reads as zeroes.
+    Disk(&'a ToolImage),
 }
 
 /// The content of a snapshot.

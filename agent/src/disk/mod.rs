@@ -256,6 +256,11 @@ pub enum DiskError {
 }
 
 impl DiskError {
+    fn key_mismatch() -> Self {
+        let cause = "the volume's key is missing, or the volume is not encrypted".to_owned();
+        Self::Tool { verb: "open", cause }
+    }
+
     /// Returns the error for a storage pool that is not configured on this host.
     fn no_pool(pool: &VolumePool) -> Self {
         Self::Pool {

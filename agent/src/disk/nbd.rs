@@ -67,36 +67,24 @@ impl io::Read for NbdReader {
     }
 }
 
-/// An empty disk that is written from start to end.
-pub(crate) struct NbdWriter {
-    export: NbdExport,
-    /// The offset up to which the disk is defined; `None` if all that is not written reads as zeroes.
-    defined_bytes: Option<u64>,
-}
+/// A disk that reads as zeroes until it is written.
+pub(crate) struct NbdWriter(NbdExport);
 
 impl NbdWriter {
-    /// Opens a disk that no other process has open. Unless it `reads_zeroes`, the gaps between writes are filled.
-    pub(crate) fn open(image: &ToolImage, reads_zeroes: bool, socket: &Path) -> io::Result<Self> {
-        Ok(Self { export: open_writable(image, socket)?, defined_bytes: (!reads_zeroes).then_some(0) })
+    /// Opens a disk that no other process has open.
+    pub(crate) fn open(image: &ToolImage, socket: &Path) -> io::Result<Self> {
+        open_writable(image, socket).map(Self)
     }
 
-    /// Completes the first `size_bytes`, flushes all writes and closes the disk.
-    pub(crate) fn finish(mut self, size_bytes: u64) -> io::Result<()> {
-        self.zero_until(size_bytes)?;
-        self.export.finish()
-    }
-
-    fn zero_until(&mut self, end: u64) -> io::Result<()> {
-        self.defined_bytes.map_or(Ok(()), |start| self.export.write_zeroes(start..end))
+    /// Flushes all writes and closes the disk.
+    pub(crate) fn finish(self) -> io::Result<()> {
+        self.0.finish()
     }
 }
 
 impl RestoreTarget for NbdWriter {
     fn write(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.zero_until(offset)?;
-        self.export.write(offset, bytes)?;
-        self.defined_bytes = self.defined_bytes.map(|_| offset + bytes.len() as u64);
-        Ok(())
+        self.0.write(offset, bytes)
     }
 }
 

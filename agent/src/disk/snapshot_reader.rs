@@ -9,6 +9,10 @@ use std::ops::Range;
 use std::path::Path;
 use uuid::Uuid;
 
+/// The size of the largest volume whose filled holes are left out of a download. The client must wait while all of it is read.
+const MAX_SCANNED_BYTES: u64 = 32 << 30;
+const SCANNED_PIECE_BYTES: usize = 4 << 20;
+
 /// An open snapshot.
 pub(crate) struct SnapshotReader {
     driver: Box<dyn VolumeDriver>,
@@ -87,7 +91,7 @@ impl SnapshotReader {
         Self { tpm_state, ..self }
     }
 
-    /// Returns the size with which the snapshot is shown, and the ranges of it that may hold data, without reading them.
+    /// Returns the size with which the snapshot is shown, and the ranges of it that may hold data.
     pub(crate) fn layout(&mut self) -> io::Result<(u64, Vec<Range<u64>>)> {
         let size_bytes = self.export.size_bytes();
         let data = match self.driver.written_ranges(self.snapshot).map_err(io::Error::other)? {
@@ -96,7 +100,29 @@ impl SnapshotReader {
             }
             None => self.export.data()?,
         };
+        if size_bytes <= MAX_SCANNED_BYTES && self.driver.has_filled_holes().map_err(io::Error::other)? {
+            return Ok((size_bytes, self.without_zeroes(data)?));
+        }
         Ok((size_bytes, data))
+    }
+
+    /// Reads `ranges`, and returns the pieces of them that have any data.
+    fn without_zeroes(&mut self, ranges: Vec<Range<u64>>) -> io::Result<Vec<Range<u64>>> {
+        let (mut buffer, zeroes) = (vec![0; SCANNED_PIECE_BYTES], vec![0; SCANNED_PIECE_BYTES]);
+        let mut data: Vec<Range<u64>> = Vec::new();
+        for range in ranges {
+            for start in range.clone().step_by(SCANNED_PIECE_BYTES) {
+                let end = range.end.min(start + SCANNED_PIECE_BYTES as u64);
+                let length = usize::try_from(end - start).map_err(io::Error::other)?;
+                self.export.read(start, &mut buffer[..length])?;
+                match data.last_mut() {
+                    _ if buffer[..length] == zeroes[..length] => {}
+                    Some(last) if last.end == start => last.end = end,
+                    _ => data.push(start..end),
+                }
+            }
+        }
+        Ok(data)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The storage behind a guest's disk, as the hypervisor needs to know it.
 
+use super::volume::VolumeMetadata;
 use rempart_ceph::CephPool;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
@@ -35,6 +36,16 @@ pub struct RbdAccess {
     /// Whether the host has [`QEMU_CEPH_CONFIG`]. The destination of a migration may run 0.5.0.
     #[serde(default)]
     pub has_config: bool,
+    /// Whether librbd encrypts the volume's image, instead of QEMU. Only [`RbdAccess::set_encryption`] knows that.
+    #[serde(default)]
+    pub is_encrypted_by_librbd: bool,
+}
+
+impl RbdAccess {
+    /// Adapts the access to the encryption of a volume that exists.
+    pub(crate) fn set_encryption(&mut self, volume: &VolumeMetadata) {
+        self.is_encrypted_by_librbd = volume.is_encrypted_by_librbd;
+    }
 }
 
 impl From<&CephPool> for RbdAccess {
@@ -45,6 +56,7 @@ impl From<&CephPool> for RbdAccess {
             user: pool.user.clone(),
             monitors: pool.monitors.clone(),
             has_config: Path::new(QEMU_CEPH_CONFIG).exists(),
+            is_encrypted_by_librbd: false,
         }
     }
 }

@@ -61,14 +61,20 @@ impl ToolImage {
         Self::new(options, "key-secret", Some(key))
     }
 
-    /// Describes an RBD image, which has a LUKS header if there is a `key`.
-    pub(super) fn rbd(pool: &CephPool, image: &str, key: Option<&VolumeKey>) -> Self {
-        let (format, config) = (if key.is_some() { "luks" } else { "raw" }, escape(&pool.config_file()));
-        let CephPool { pool, user, .. } = pool;
-        let options = format!(
-            "driver={format},file.driver=rbd,file.pool={pool},file.image={image},file.user={user},file.conf={config}"
-        );
-        Self::new(options, "key-secret", key)
+    /// Describes the bytes of an RBD image.
+    pub(super) fn rbd(pool: &CephPool, image: &str) -> Self {
+        Self::new(format!("driver=raw,{}", rbd_file(pool, image)), "", None)
+    }
+
+    /// Describes an RBD image that librbd decrypts.
+    pub(super) fn librbd_luks(pool: &CephPool, image: &str, key: &VolumeKey) -> Self {
+        let options = format!("driver=raw,{},file.encrypt.format=luks", rbd_file(pool, image));
+        Self::new(options, "file.encrypt.key-secret", Some(key))
+    }
+
+    /// Describes an RBD image that QEMU decrypts.
+    pub(super) fn qemu_luks(pool: &CephPool, image: &str, key: &VolumeKey) -> Self {
+        Self::new(format!("driver=luks,{}", rbd_file(pool, image)), "key-secret", Some(key))
     }
 
     /// Appends options, each of which starts with a comma.
@@ -96,6 +102,13 @@ impl ToolImage {
         command.arg(flag).arg(format!("{}{key}", self.options));
         Ok(lent)
     }
+}
+
+/// Returns the options of the layer `file` for an RBD image.
+fn rbd_file(pool: &CephPool, image: &str) -> String {
+    let config = escape(&pool.config_file());
+    let CephPool { pool, user, .. } = pool;
+    format!("file.driver=rbd,file.pool={pool},file.image={image},file.user={user},file.conf={config}")
 }
 
 /// Gives `command` a key as the secret object `id`.

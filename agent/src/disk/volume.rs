@@ -61,6 +61,8 @@ pub struct VolumeMetadata {
     pub base: Option<(PathBuf, String)>,
     /// Whether the guest's data is encrypted.
     pub encrypted: bool,
+    /// Whether librbd encrypts it, instead of QEMU.
+    pub is_encrypted_by_librbd: bool,
     /// The snapshots, with their times in Unix milliseconds.
     pub snapshots: BTreeMap<Uuid, i64>,
 }
@@ -81,6 +83,7 @@ pub fn read(path: &Path) -> Result<Option<VolumeMetadata>, DiskError> {
     Ok(Some(VolumeMetadata {
         virtual_size_bytes: header.virtual_size_bytes,
         encrypted: header.encrypted,
+        is_encrypted_by_librbd: false,
         base: header.backing_file.map(|file| (PathBuf::from(file), format)),
         snapshots,
     }))

@@ -90,6 +90,7 @@ impl Migrations {
         executor.disks.create_run_dir(uid)?;
         self.context.libvirt.run_dir.create_sockets(migration.uid, self.context.migrator.qemu_owner()?)?;
         executor.networks.as_ref().map(|networks| networks.apply_for(uid)).transpose()?;
+        executor.give_cd_keys(uid)?;
         // A defined domain also keeps the reconciler from recreating a missing volume.
         Ok(executor
             .hypervisor
@@ -100,7 +101,11 @@ impl Migrations {
     pub(super) fn volumes_in_ceph(&self, migration: &Migration) -> Result<BTreeMap<Uuid, RbdAccess>> {
         let mut in_ceph = BTreeMap::new();
         for (uid, _) in migration.volumes() {
-            if let DiskSource::Rbd(access) = self.context.volumes.driver(uid)?.source() {
+            let driver = self.context.volumes.driver(uid)?;
+            if let DiskSource::Rbd(mut access) = driver.source() {
+                if let Some(volume) = driver.reload()? {
+                    access.set_encryption(&volume);
+                }
                 in_ceph.insert(uid, access);
             }
         }

@@ -33,15 +33,16 @@ pub(super) fn changes(guest: &Guest, attached: &AttachedDevices) -> impl Iterato
     // A rescue system runs from its CD, and no other system gets that CD.
     let drives = attached.cd_drives.iter().filter(|_| !guest.is_rescue && !attached.is_rescue);
     (0_u8..).zip(drives).filter_map(|(drive, current)| {
-        let image = guest.cd_drives.get(usize::from(drive)).cloned().flatten();
-        (image != *current).then_some(Action::ChangeCd { instance: guest.uuid, drive, image })
+        let cd = guest.cd_drives.get(usize::from(drive)).cloned().flatten();
+        let has_changed = cd.as_ref().map(|cd| &cd.file) != current.as_ref();
+        has_changed.then_some(Action::ChangeCd { instance: guest.uuid, drive, cd })
     })
 }
 
 /// Returns whether the running guest lacks a drive for a CD, or has booted a system other than the desired one.
 pub(super) fn awaits_restart(guest: &Guest, attached: &AttachedDevices) -> bool {
     if guest.is_rescue || attached.is_rescue {
-        return guest.is_rescue != attached.is_rescue || guest.cd_drives != attached.cd_drives;
+        return guest.is_rescue != attached.is_rescue || guest.cd_files() != attached.cd_drives;
     }
     guest.cd_drives.iter().skip(attached.cd_drives.len()).any(Option::is_some)
 }

@@ -1,10 +1,10 @@
 //! Translates an instance in the ledger into the hypervisor's description of its guest.
 
 use super::HostContext;
-use crate::desired::{Hardware, Nic};
+use crate::desired::{Cd, Hardware, Nic};
 use crate::disk::source::{DiskSource, RbdAccess};
 use crate::ledger::{InstanceRecord, LedgerSnapshot};
-use crate::vm::{Firmware, Guest, GuestDisk, GuestNic};
+use crate::vm::{Firmware, Guest, GuestCd, GuestDisk, GuestNic};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
@@ -48,7 +48,7 @@ pub fn guest(
         disks: disks.collect(),
         nics: nics.map(|nic| guest_nic(nic, hardware, hardware.emulated_devices)).collect(),
         gpus: Vec::new(),
-        cd_drives: hardware.cd_drives.iter().map(|cd| Some(host.images.file(cd.as_ref()?))).collect(),
+        cd_drives: hardware.cd_drives.iter().map(|cd| Some(guest_cd(host, cd.as_ref()?))).collect(),
         emulated_devices: hardware.emulated_devices,
         // A rescue system need not be signed, and reads the usual seed.
         windows: hardware.windows && instance.rescue.is_none(),
@@ -59,6 +59,10 @@ pub fn guest(
         seed: data.seed_file(instance.uid),
         run_dir: data.run_dir(instance.uid),
     })
+}
+
+fn guest_cd(host: &HostContext, cd: &Cd) -> GuestCd {
+    GuestCd { file: host.images.file(&cd.image), key_id: cd.encrypted.then(|| cd.image.sha256.key_id()) }
 }
 
 /// Builds the description of a NIC. `is_emulated` is separate from `hardware`, because a running guest may still have the NIC model of

@@ -250,6 +250,11 @@ fn power_actions(input: PlanInput<'_>, record: &InstanceRecord, moves: Vec<Power
                     record.instance.hardware.as_ref().is_some_and(|hardware| hardware.emulated_devices);
                 let boot = record.instance.volumes().next();
                 actions.extend(boot.filter(|boot| is_sata && is_encrypted(boot)).map(Action::GiveKey));
+                // Neither is a disk that librbd encrypts.
+                let uses_librbd = |volume: &Uuid| {
+                    input.world.in_ceph.get(volume).is_some_and(|access| access.is_encrypted_by_librbd)
+                };
+                actions.extend(record.instance.volumes().filter(uses_librbd).map(Action::GiveKey));
                 start(input, record)
             }
             PowerMove::Resume => {

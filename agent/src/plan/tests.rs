@@ -45,6 +45,7 @@ pub(crate) fn volume() -> Volume {
         copied_from: None,
         from_backup: false,
         encrypted_source: None,
+        encrypting: false,
         encrypted: false,
         limits: Default::default(),
         request_id: None,
@@ -315,6 +316,7 @@ impl Fixture {
                     virtual_size_bytes: *size_bytes,
                     base,
                     encrypted: self.ledger.volumes[volume].volume.encrypted,
+                    is_encrypted_by_librbd: false,
                     snapshots: Default::default(),
                 };
                 let former = self.world.volumes.insert(*volume, VolumeState::Exists(file));
@@ -325,6 +327,7 @@ impl Fixture {
                     virtual_size_bytes: *size_bytes,
                     base: None,
                     encrypted: self.ledger.volumes[volume].volume.encrypted,
+                    is_encrypted_by_librbd: false,
                     snapshots: Default::default(),
                 };
                 let former = self.world.volumes.insert(*volume, VolumeState::Exists(file));
@@ -337,6 +340,7 @@ impl Fixture {
                     virtual_size_bytes: *size_bytes,
                     base: source.base,
                     encrypted: false,
+                    is_encrypted_by_librbd: false,
                     snapshots: Default::default(),
                 };
                 let former = self.world.volumes.insert(*volume, VolumeState::Exists(file));
@@ -362,6 +366,11 @@ impl Fixture {
                 assert!(self.file(*volume).snapshots.contains_key(&restore.snapshot));
                 let record = self.ledger.volumes.get_mut(volume).map(Arc::make_mut).unwrap();
                 record.restored = Some(restore.id);
+            }
+            Action::EncryptVolume(volume) => {
+                assert!(!self.is_running(), "replaced under a guest");
+                let file = self.file(*volume);
+                (file.encrypted, file.base) = (true, None);
             }
             Action::GrowVolume { volume, size_bytes } => {
                 assert!(!self.is_running(), "resized under a guest");
@@ -426,9 +435,7 @@ impl Fixture {
                 self.domain().attached.disks.insert(disk.volume, disk.slot);
                 self.domain().attached.limit(disk);
             }
-            Action::ChangeCd { drive, image, .. } => {
-                self.domain().attached.change_cd(*drive, image.as_deref())
-            }
+            Action::ChangeCd { drive, cd, .. } => self.domain().attached.change_cd(*drive, cd.as_ref()),
             Action::LimitDisk(_, disk) => {
                 assert!(self.domain().attached.disks.contains_key(&disk.volume), "it does not have it");
                 self.domain().attached.limit(disk);

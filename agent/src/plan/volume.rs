@@ -58,6 +58,7 @@ fn steps(input: PlanInput<'_>, volume: &Volume) -> ObjectPlan {
             Some(FileMismatch::ToRestore(desired)) => {
                 free_space(input, volume, file).unwrap_or_else(|| restore(input, volume.uid, file, desired))
             }
+            Some(FileMismatch::ToEncrypt) => encrypt(input, volume.uid, file),
             Some(FileMismatch::HasOverlay) => merge(input, volume.uid),
             Some(FileMismatch::TooSmall) => {
                 free_space(input, volume, file).unwrap_or_else(|| grow(input, volume))
@@ -112,7 +113,10 @@ pub(super) fn is_created_next(input: PlanInput<'_>, volume: Uuid) -> bool {
 /// Returns whether a guest may keep running on the volume. A volume that has yet to grow is still usable.
 pub(super) fn is_usable(input: PlanInput<'_>, volume: Uuid) -> bool {
     check_file(input, volume, |mismatch| {
-        !matches!(mismatch, Some(FileMismatch::Obstacle(_) | FileMismatch::ToRestore(_)))
+        !matches!(
+            mismatch,
+            Some(FileMismatch::Obstacle(_) | FileMismatch::ToRestore(_) | FileMismatch::ToEncrypt)
+        )
     })
 }
 
@@ -128,6 +132,7 @@ fn check_file(input: PlanInput<'_>, volume: Uuid, accept: impl FnOnce(Option<Fil
 
 enum FileMismatch {
     ToRestore(Restore),
+    ToEncrypt,
     TooSmall,
     HasOverlay,
     Obstacle(Obstacle),
@@ -136,13 +141,18 @@ enum FileMismatch {
 fn mismatch(input: PlanInput<'_>, volume: &Volume, file: &VolumeMetadata) -> Option<FileMismatch> {
     let base =
         volume.source.as_ref().map(|blob| (input.host.images.file(blob), blob.format.name().to_owned()));
-    if file.base != base.filter(|_| volume.pool.is_none() && volume.encrypted_source.is_none())
-        || file.encrypted != volume.encrypted
-    {
+    if file.encrypted && !volume.encrypted {
+        return Some(FileMismatch::Obstacle(Obstacle::VolumeEncrypted));
+    }
+    let base = base.filter(|_| volume.pool.is_none() && volume.encrypted_source.is_none());
+    if !volume.encrypting && (file.base != base || file.encrypted != volume.encrypted) {
         return Some(FileMismatch::Obstacle(Obstacle::VolumeMismatch));
     }
     if input.world.overlays.contains(&volume.uid) {
         return Some(FileMismatch::HasOverlay);
+    }
+    if volume.encrypting && (!file.encrypted || file.base.is_some()) {
+        return Some(FileMismatch::ToEncrypt);
     }
     let restored = input.ledger.volumes.get(&volume.uid).and_then(|record| record.restored);
     if let Some(desired) = volume.restore.filter(|desired| restored != Some(desired.id)) {
@@ -212,17 +222,27 @@ fn create(input: PlanInput<'_>, volume: &Volume) -> ObjectPlan {
 
 /// Plans a rollback. Controllers request one only while no guest is on; a guest that is running anyway is not disturbed.
 fn restore(input: PlanInput<'_>, volume: Uuid, file: &VolumeMetadata, desired: Restore) -> ObjectPlan {
-    let Some(domains) = &input.world.domains else { return ObjectPlan::idle(Progress::Unknown) };
     if !file.snapshots.contains_key(&desired.snapshot) {
         return ObjectPlan::blocked(Obstacle::SnapshotLost);
     }
+    replace_data(input, volume, Action::RestoreVolume { volume, restore: desired })
+}
+
+/// Plans the encryption of a volume. The copy would lack its snapshots, so the controllers request it only without any.
+fn encrypt(input: PlanInput<'_>, volume: Uuid, file: &VolumeMetadata) -> ObjectPlan {
+    if !file.snapshots.is_empty() {
+        return ObjectPlan::blocked(Obstacle::VolumeMismatch);
+    }
+    replace_data(input, volume, Action::EncryptVolume(volume))
+}
+
+/// Plans a step that replaces all of a volume's data, unless a guest may have it open.
+fn replace_data(input: PlanInput<'_>, volume: Uuid, action: Action) -> ObjectPlan {
+    let Some(domains) = &input.world.domains else { return ObjectPlan::idle(Progress::Unknown) };
     match users(input, domains, volume) {
         VolumeUsers { running: Some(_), .. } => ObjectPlan::blocked(Obstacle::VolumeInUse),
         VolumeUsers { maybe_unknown_domain: true, .. } => ObjectPlan::blocked(Obstacle::UnexpectedDomain),
-        _ => ObjectPlan::new(
-            vec![Action::RestoreVolume { volume, restore: desired }],
-            [Claim::Volume(volume), Claim::Snapshots(volume)].into(),
-        ),
+        _ => ObjectPlan::new(vec![action], [Claim::Volume(volume), Claim::Snapshots(volume)].into()),
     }
 }
 

@@ -49,6 +49,12 @@ pub fn of_obstacle(obstacle: &Obstacle) -> Failure {
             "The volume does not have the expected source. An operator must investigate.",
             "the volume's backing file is not the desired base image",
         ),
+        // The controllers act on this reason.
+        Obstacle::VolumeEncrypted => failure(
+            "VolumeEncrypted",
+            "The volume has been encrypted. Its status is being corrected.",
+            "the volume is encrypted, but is desired plain",
+        ),
         Obstacle::UploadMismatch(found) => failure(
             "UploadMismatch",
             "The volume does not match the checksum of its upload.",

@@ -47,7 +47,7 @@ pub use attached::AttachedDevices;
 pub use cd_drives::write_cd_drive;
 pub use disks::{SATA_ALIAS_PREFIX, disk_element, write_disk};
 pub(crate) use domain::NAMESPACE;
-pub use encrypted::{SplitDomain, split};
+pub use encrypted::{SplitDomain, split, uses_librbd};
 pub use gpus::passed_through;
 pub use origin::DefinedFrom;
 pub use overlays::{relocated, with_disk_source, without_base_image, write_overlays};
@@ -266,7 +266,7 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
     }
     let drives = (0..)
         .zip(&guest.cd_drives)
-        .map(|(drive, image)| cd_drives::cd_drive(drive, image.as_deref(), guest.is_rescue))
+        .map(|(drive, cd)| cd_drives::cd_drive(drive, cd.as_ref(), guest.is_rescue))
         .chain(guest.windows.then(|| cd_drives::config_drive(&guest.seed)));
     // Graphical installers need absolute positions: over VNC, the pointer of a PS/2 mouse drifts away from the user's.
     let tablet = (guest.emulated_devices || !guest.cd_drives.is_empty())

@@ -14,19 +14,20 @@
 
 use super::definition::{self, DefinitionError, target_name};
 use super::{
-    ChangedDomains, Domain, Guest, GuestDisk, GuestNic, GuestRequest, HostShutdown, Hypervisor,
+    ChangedDomains, Domain, Guest, GuestCd, GuestDisk, GuestNic, GuestRequest, HostShutdown, Hypervisor,
     HypervisorError, HypervisorSurvey, RunningDomain,
 };
 use crate::disk::bitmaps::DirtyBitmaps;
 use crate::keys::VolumeKey;
 use call::{CallPermits, CallTimeout};
+use exit::{has_exited, off_after_all, unless_exiting};
 use failure::CallFailure;
 use handle::DomainHandle;
 use link::LibvirtLink;
 use std::collections::BTreeSet;
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::path::PathBuf;
+use std::time::Instant;
 use supervisor::LinkSupervisor;
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -40,9 +41,11 @@ mod commit;
 pub mod counters;
 mod disk_errors;
 mod events;
+mod exit;
 mod failure;
 mod graphics;
 mod handle;
+mod librbd;
 mod limits;
 mod link;
 mod listing;
@@ -62,10 +65,6 @@ const UNDEFINE_FLAGS: u32 = sys::VIR_DOMAIN_UNDEFINE_NVRAM
 
 /// Timeout for the guest agent, in seconds.
 const GUEST_SECONDS: i32 = 4;
-
-/// Time for libvirt to notice that a QEMU process has exited, and the interval at which that is checked.
-const EXIT_WAIT: Duration = Duration::from_secs(2);
-const EXIT_POLL: Duration = Duration::from_millis(50);
 
 /// libvirt at one URI.
 #[derive(Debug)]
@@ -299,12 +298,16 @@ impl Hypervisor for Libvirt {
         })
     }
 
+    fn uses_librbd(&self, uuid: Uuid, volume: Uuid) -> Result<bool, HypervisorError> {
+        let result = self.call(CallTimeout::Query, move |link| librbd::is_used(link, uuid, volume));
+        result.map_err(|failure| failure.for_domain("describe", uuid))
+    }
+
     fn grow_disk(&self, uuid: Uuid, volume: Uuid, size_bytes: u64) -> Result<(), HypervisorError> {
         let unknown = Err(CallFailure::refused("the domain is not defined"));
         self.call_domain("grow a disk", uuid, unknown, move |domain| {
             let disk = target_name(listing::slot_of(domain, volume)?);
-            let resized = domain.block_resize(&disk, size_bytes, sys::VIR_DOMAIN_BLOCK_RESIZE_BYTES);
-            resized.map(drop).or_else(|error| unless_exiting(domain, error))
+            librbd::grow(domain, &disk, size_bytes).or_else(|error| unless_exiting(domain, error))
         })
     }
 
@@ -353,8 +356,8 @@ impl Hypervisor for Libvirt {
         })
     }
 
-    fn change_cd(&self, uuid: Uuid, drive: u8, image: Option<&Path>) -> Result<(), HypervisorError> {
-        let xml = definition::write_cd_drive(drive, image);
+    fn change_cd(&self, uuid: Uuid, drive: u8, cd: Option<&GuestCd>) -> Result<(), HypervisorError> {
+        let xml = definition::write_cd_drive(drive, cd);
         self.call_domain("change a CD", uuid, Ok(()), move |domain| {
             let flags = sys::VIR_DOMAIN_AFFECT_LIVE | sys::VIR_DOMAIN_DEVICE_MODIFY_FORCE;
             domain.update_device_flags(&xml?, flags).map(drop).or_else(|error| unless_exiting(domain, error))
@@ -470,29 +473,4 @@ impl Hypervisor for Libvirt {
 
 fn unless(done: bool, act: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
     if done { Ok(()) } else { act() }
-}
-
-/// Ignores `error` if the guest is off: it may stop by itself between our check and our call.
-fn off_after_all(domain: &virt::domain::Domain, error: Error) -> Result<(), CallFailure> {
-    match domain.is_active() {
-        Ok(false) => Ok(()),
-        Err(gone) if gone.code() == ErrorNumber::NoDomain => Ok(()),
-        _ => Err(error.into()),
-    }
-}
-
-/// Ignores `error` if the guest is off or about to be: libvirt fails calls on an exiting QEMU before it marks the domain inactive.
-/// The next plan repeats the work on the stopped guest.
-fn unless_exiting(domain: &virt::domain::Domain, error: Error) -> Result<(), CallFailure> {
-    has_exited(domain);
-    off_after_all(domain, error)
-}
-
-/// Waits a moment for an exiting QEMU, and returns whether the domain is inactive.
-fn has_exited(domain: &virt::domain::Domain) -> bool {
-    let deadline = Instant::now() + EXIT_WAIT;
-    while domain.is_active().unwrap_or(false) && Instant::now() < deadline {
-        std::thread::sleep(EXIT_POLL);
-    }
-    domain.is_active().is_ok_and(|active| !active)
 }

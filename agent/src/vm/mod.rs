@@ -28,7 +28,7 @@ use guest_hardware::GuestHardware;
 pub use host_shutdown::HostShutdown;
 use std::collections::BTreeSet;
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use uuid::Uuid;
 
 /// The operations that the agent needs from a hypervisor. Every call is idempotent, so it can be repeated after a crash.
@@ -56,6 +56,10 @@ pub trait Hypervisor: Send + Sync + 'static {
     /// Takes this host's cephx key for a storage pool, and keeps it like a volume's key. Only libvirt opens RBD images.
     fn set_ceph_key(&self, _pool: Uuid, _key: &[u8]) -> Result<(), HypervisorError> {
         Ok(())
+    }
+    /// Returns whether a running guest opens a volume through librbd's encryption, or would after a hot-plug. Otherwise QEMU decrypts it.
+    fn uses_librbd(&self, _uuid: Uuid, _volume: Uuid) -> Result<bool, HypervisorError> {
+        Ok(true)
     }
     /// Drops the key of a volume.
     fn forget_key(&self, volume: Uuid) -> Result<(), HypervisorError>;
@@ -95,7 +99,7 @@ pub trait Hypervisor: Send + Sync + 'static {
     /// Applies a disk's I/O limits to a running guest.
     fn limit_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError>;
     /// Replaces or ejects the CD in a drive of a running guest, even if the guest has locked the tray.
-    fn change_cd(&self, uuid: Uuid, drive: u8, image: Option<&Path>) -> Result<(), HypervisorError>;
+    fn change_cd(&self, uuid: Uuid, drive: u8, cd: Option<&GuestCd>) -> Result<(), HypervisorError>;
     /// Hot-plugs a NIC into a running guest, with its link down. Its tap appears in the host's network namespace.
     fn attach_nic(&self, uuid: Uuid, nic: &GuestNic) -> Result<(), HypervisorError>;
     /// Brings up the link of a running guest's NIC. Does nothing if it is up.
@@ -254,8 +258,8 @@ pub struct Guest {
     pub nics: Vec<GuestNic>,
     /// The host's devices that are passed through, at most 8. Only the definition from which a guest starts has any.
     pub gpus: Vec<GuestGpu>,
-    /// The raw image in each SATA CD drive; `None` for an empty one. A guest with a drive also has a USB tablet.
-    pub cd_drives: Vec<Option<PathBuf>>,
+    /// The content of each SATA CD drive; `None` for an empty one. A guest with a drive also has a USB tablet.
+    pub cd_drives: Vec<Option<GuestCd>>,
     /// Whether the boot disk is on SATA. Such a guest also has a USB tablet.
     pub emulated_devices: bool,
     /// Whether the guest has a TPM, Hyper-V enlightenments, its seed in a CD drive too and, with UEFI, Secure Boot.
@@ -282,6 +286,22 @@ pub enum Firmware {
     Bios,
     /// OVMF.
     Uefi,
+}
+
+impl Guest {
+    /// Returns the file in each CD drive.
+    pub(crate) fn cd_files(&self) -> Vec<Option<PathBuf>> {
+        self.cd_drives.iter().map(|cd| Some(cd.as_ref()?.file.clone())).collect()
+    }
+}
+
+/// The content of a CD drive.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GuestCd {
+    /// A raw file.
+    pub file: PathBuf,
+    /// The id of its key, if it is a LUKS container.
+    pub key_id: Option<Uuid>,
 }
 
 /// A disk: virtio-blk, unless it is the boot disk of a guest with emulated devices.

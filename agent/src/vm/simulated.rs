@@ -16,7 +16,6 @@ use crate::keys::VolumeKey;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::net::UnixStream;
-use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
@@ -319,8 +318,8 @@ impl Hypervisor for SimulatedHypervisor {
         self.change_devices(uuid, |attached| attached.limit(disk))
     }
 
-    fn change_cd(&self, uuid: Uuid, drive: u8, image: Option<&Path>) -> Result<(), HypervisorError> {
-        self.change_devices(uuid, |attached| attached.change_cd(drive, image))
+    fn change_cd(&self, uuid: Uuid, drive: u8, cd: Option<&super::GuestCd>) -> Result<(), HypervisorError> {
+        self.change_devices(uuid, |attached| attached.change_cd(drive, cd))
     }
 
     fn attach_nic(&self, uuid: Uuid, nic: &GuestNic) -> Result<(), HypervisorError> {

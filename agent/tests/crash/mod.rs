@@ -59,7 +59,7 @@ const END_AFTER: &str = "CRASH_END_AFTER";
 const CONTROLLER: &str = "CRASH_CONTROLLER";
 
 /// The desired changes, in order.
-const STAGES: [Phase; 22] = [
+const STAGES: [Phase; 23] = [
     Phase::Create,
     Phase::GrowRunning,
     Phase::Limit,
@@ -79,6 +79,7 @@ const STAGES: [Phase; 22] = [
     Phase::Upload,
     Phase::Capture,
     Phase::Captured,
+    Phase::Encrypt,
     Phase::Rebuild,
     Phase::Rescue,
     Phase::Remove,
@@ -113,6 +114,8 @@ enum Phase {
     Upload,
     Capture,
     Captured,
+    /// Encrypts the boot volume, which has a base image.
+    Encrypt,
     /// Replaces the boot volume with a new one from the image.
     Rebuild,
     Rescue,
@@ -233,6 +236,7 @@ impl DesiredGuest {
             presence: Presence::Present,
             size_bytes: 16 * MIB,
             encrypted_source: None,
+            encrypting: false,
             source,
             capture: None,
             snapshots: vec![],
@@ -335,7 +339,9 @@ impl DesiredGuest {
                 self.disks().push(disk);
             }
             Phase::AttachNic => self.instance.hardware.as_mut().unwrap().nics.push(nic(6)),
-            Phase::InsertCd => self.instance.hardware.as_mut().unwrap().cd_drives[0] = Some(upload.clone()),
+            Phase::InsertCd => {
+                self.instance.hardware.as_mut().unwrap().cd_drives[0] = Some(upload.clone().into())
+            }
             Phase::Rescue => self.instance.rescue = Some(Seed::default()),
             Phase::Restore => {
                 let restore = Restore { id: Uuid::now_v7(), snapshot: self.snapshot };
@@ -360,10 +366,12 @@ impl DesiredGuest {
             }
             Phase::Capture => self.volumes[0].capture = Some(self.image),
             Phase::Captured => self.volumes[0].capture = None,
+            Phase::Encrypt => (self.volumes[0].encrypted, self.volumes[0].encrypting) = (true, true),
             Phase::Rebuild => {
                 let old = self.volumes[0].clone();
                 let uid = Uuid::now_v7();
-                self.volumes[0] = Volume { uid, snapshots: vec![], restore: None, ..old.clone() };
+                let plain = Volume { encrypted: false, encrypting: false, ..old.clone() };
+                self.volumes[0] = Volume { uid, snapshots: vec![], restore: None, ..plain };
                 self.replaced = Some(Volume { presence: Presence::Absent, ..old });
                 self.disks()[0].volume = uid;
             }
@@ -586,6 +594,7 @@ impl Fixture {
         for volume in &wanted.volumes {
             let file = volume::read(&data.volume_file(volume.uid)).unwrap().unwrap();
             assert_eq!(file.virtual_size_bytes, volume.size_bytes, "turn {turn}, {phase:?}");
+            assert_eq!(file.encrypted, volume.encrypted, "turn {turn}, {phase:?}");
             let wanted = volume.snapshots.iter().filter(|snapshot| snapshot.presence == Presence::Present);
             let wanted: Vec<_> = wanted.map(|snapshot| snapshot.uid).collect();
             assert_eq!(Vec::from_iter(file.snapshots.into_keys()), wanted, "turn {turn}, {phase:?}");
@@ -613,7 +622,10 @@ impl Fixture {
         let uploads = self.controller.upload_count(&wanted.image.to_string());
         assert_eq!(
             uploads >= 1,
-            matches!(phase, Phase::Capture | Phase::Captured | Phase::Rebuild | Phase::Rescue),
+            matches!(
+                phase,
+                Phase::Capture | Phase::Captured | Phase::Encrypt | Phase::Rebuild | Phase::Rescue
+            ),
             "turn {turn}, {phase:?}"
         );
     }
@@ -649,7 +661,7 @@ impl Fixture {
             assert_eq!(taps.contains(&rempart_net::tap(nic.uid)), running, "turn {turn}: {taps}");
             assert_eq!(definition.matches(&nic.mac).count(), 1, "turn {turn}: {definition}");
         }
-        let cd = wanted.instance.hardware.as_ref().unwrap().cd_drives[0].as_ref();
+        let cd = wanted.instance.hardware.as_ref().unwrap().cd_drives[0].as_ref().map(|cd| &cd.image);
         let has_cd = definition.contains(host(&self.directory).images.file(&self.upload).to_str().unwrap());
         assert_eq!(has_cd, cd.is_some(), "turn {turn}: {definition}");
         assert!(!definition.contains("<link state='down'"), "turn {turn}: {definition}");

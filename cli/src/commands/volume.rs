@@ -1,15 +1,15 @@
-//! `volume attach`, `volume detach` and `volume unlock`.
+//! `volume attach`, `volume detach`, `volume encrypt` and `volume unlock`.
 //!
 //! Attaching and detaching edit the instance's list of data volumes, and work while it runs.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rempart_api::storage::Unlock;
+use rempart_api::storage::{ENCRYPTION, Unlock};
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
-use crate::commands::change::modify;
+use crate::commands::change::{modify, modify_if_different};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::kinds::full_name;
 use crate::plumbing::session::{Session, referred};
@@ -32,6 +32,20 @@ pub(crate) enum Command {
     /// Detach volumes from a running or stopped instance; unmount them in the guest first
     #[command(after_help = "Example: rempart volume detach web-1 data")]
     Detach(AttachArgs),
+    /// Encrypt a volume that has no snapshots, and that no running instance uses
+    #[command(
+        after_help = "Example: rempart stop db-1 && rempart volume encrypt db-1-boot && rempart start db-1"
+    )]
+    Encrypt {
+        /// Name of the volume
+        #[arg(value_parser = argument::target)]
+        volume: String,
+        /// Cancel an encryption that has not finished
+        #[arg(long)]
+        cancel: bool,
+        #[command(flatten)]
+        wait_options: WaitOptions,
+    },
     /// Unlock volumes that are encrypted with your own key, and resume pending operations
     #[command(after_help = "\
 Example: age-keygen -o key.txt; rempart volume unlock db-1-boot db-1-data --key-file key.txt
@@ -66,6 +80,9 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
         Command::Attach { change, key_file: Some(file) } => (change, true, Some(read_key(file).await?)),
         Command::Attach { change, key_file: None } => (change, true, None),
         Command::Detach(change) => (change, false, None),
+        Command::Encrypt { volume, cancel, wait_options } => {
+            return encrypt(session, volume, *cancel, *wait_options).await;
+        }
         Command::Unlock { volumes, key_file } => {
             return unlock(session, volumes, &read_key(key_file).await?).await;
         }
@@ -113,6 +130,31 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
         }
     }
     if session.screen.shows_tables() { Ok(()) } else { output::one(session.screen, Kind::Instance, &view) }
+}
+
+async fn encrypt(session: &Session<'_>, name: &str, cancel: bool, wait_options: WaitOptions) -> Result<()> {
+    let urn = session.urn(Kind::BlockStorage, name)?;
+    let change = |body: &mut Value| {
+        body["extensions"][ENCRYPTION] = json!(if cancel { "none" } else { "luks" });
+        Ok(())
+    };
+    let ((), mut view) = modify_if_different(session, &urn, change).await?;
+    if !wait_options.no_wait {
+        session.screen.if_interrupted("Interrupted; the change continues in the background.");
+        view = wait::until(session, &urn, Goal::Active, wait_options).await?.unwrap_or(view);
+    }
+    let status = view.status.clone().unwrap_or_default();
+    let outcome = if status["encrypted"] == true {
+        "is encrypted"
+    } else if status["encrypting"] != true {
+        "is not encrypted"
+    } else if status["state"] == "active" {
+        "will be encrypted when an instance first uses it"
+    } else {
+        "is being encrypted"
+    };
+    session.screen.note(&format!("{} {outcome}.", full_name(&urn)));
+    output::for_scripts(session.screen, &view)
 }
 
 async fn read_key(key_file: &Path) -> Result<Unlock> {

@@ -71,7 +71,7 @@ pub use self::core::explanation::Explanation;
 pub use self::core::message::{self as messages, Message};
 pub use self::core::object::{
     AbortRequest, AccountDetail, AlertKey, AwaitedChanges, BackupDetail, BackupDisk, BackupGeneration,
-    BalancerDetail, BlocklistEntry, BlocksDetail, CephRevocation, CertificateDetail, ChannelDetail,
+    BalancerDetail, BlocklistEntry, BlocksDetail, CdFile, CephRevocation, CertificateDetail, ChannelDetail,
     CopiedFrom, CpuFeatures, CpuModel, CustomerKey, DesiredPower, DetachingDisk, Detail, DownloadProgress,
     DrainDetail, EncryptedUpload, EndpointRollout, EngineSettings, EventType, Failure, Fence, FenceObstacle,
     GatewayReport, GuestImpact, Hardware, HardwareDisk, HardwareNic, HostAddresses, HostAssignment,

@@ -174,10 +174,13 @@ pub fn limit_seconds(state: &State, object: &Object, step: Step) -> u64 {
 }
 
 fn cd_bytes(instance: &Object) -> u64 {
-    instance.loaded_cds().into_iter().flatten().map(|cd| cd.size_bytes).sum()
+    instance.loaded_cds().into_iter().flatten().map(|cd| cd.blob.size_bytes).sum()
 }
 
 fn content_bytes(volume: &VolumeDetail) -> u64 {
+    if let (true, Some(size_gb)) = (volume.encrypting, volume.realised_size_gb) {
+        return u64::from(size_gb) << 30;
+    }
     let restored = volume.restored_from().map_or(0, |from| u64::from(from.size_gb) << 30);
     volume.content.as_ref().map_or(restored, |content| content.size_bytes)
 }

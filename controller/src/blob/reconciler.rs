@@ -38,7 +38,6 @@ pub(super) const KINDS_WITH_CONTENT: [Kind; 4] =
 pub(super) fn blobs_of(object: &Object) -> impl Iterator<Item = &BlobSpec> {
     let content = match &object.detail {
         Detail::Volume(volume) => volume.content.as_deref(),
-        Detail::Instance(instance) => instance.cd.as_deref(),
         Detail::Image(image) => image.content.as_deref(),
         Detail::Model(model) => match &**model {
             ModelDetail::Stored(stored) => Some(&stored.content),
@@ -46,9 +45,12 @@ pub(super) fn blobs_of(object: &Object) -> impl Iterator<Item = &BlobSpec> {
         },
         _ => None,
     };
-    let drivers =
-        if let Detail::Instance(instance) = &object.detail { instance.driver_cd.as_deref() } else { None };
-    content.into_iter().chain(drivers).chain(object.rescue().map(|rescue| &*rescue.content))
+    let drives = match &object.detail {
+        Detail::Instance(instance) => [instance.cd.as_ref(), instance.driver_cd.as_ref()],
+        _ => [None; 2],
+    };
+    let cds = drives.into_iter().flatten().chain(object.rescue().map(|rescue| &rescue.content));
+    content.into_iter().chain(cds.map(|cd| &cd.blob))
 }
 
 /// Blobs State refers to.

@@ -295,6 +295,7 @@ pub(super) fn volume(volume: DesiredVolume, sealer: &Sealer) -> proto::Volume {
             source_format: container.map(|own| image_format(own.plaintext.format)).unwrap_or_default().into(),
             source_key: container.map(|own| sealer.volume_key(own.key_id).into()).unwrap_or_default(),
             customer_key: volume.customer_key,
+            in_place: volume.encrypting,
             size_bytes: volume.size_bytes,
         }),
         source: volume.content.map(|content| match container {

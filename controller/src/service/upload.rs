@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use rempart_api::storage::{BlobFormat, BlobSpec};
 use rempart_api::{Kind, Urn};
-use rempart_model::{Detail, EncryptedUpload, Object, Refusal, RefusalClass, Spec};
+use rempart_model::{
+    ClusterVersion, Detail, EncryptedUpload, Object, Refusal, RefusalClass, SHARED_TENANT, Spec,
+};
 use uuid::Uuid;
 
 use super::{Call, Caller, Request, Service, ServiceError};
@@ -65,7 +67,10 @@ impl Service {
                 );
                 return Err(Refusal::new(RefusalClass::Conflict, detail).into());
             }
-            let encrypts = detail.encrypted && encrypt != Some(false);
+            // Clients ask for that with each image. Shared images are no secret, and only plain ones can back their volumes.
+            let may_be_plain =
+                urn.tenant() == SHARED_TENANT || state.core().version < ClusterVersion::WITH_ENCRYPTED_IMAGES;
+            let encrypts = detail.encrypted && !(encrypt == Some(false) && may_be_plain);
             return Ok(UploadTarget {
                 size_bytes,
                 content: None,

@@ -25,6 +25,13 @@ pub(super) fn upload_cd(lab: &Lab, home: &Path, name: &str) {
     rempart(lab, home, &format!("image upload cd.iso --name {name}"));
 }
 
+/// Makes every later volume and image of the tenant encrypted.
+async fn require_encryption(lab: &Lab) {
+    let extensions = json!({ rempart_api::storage::REQUIRE_ENCRYPTION: "on" });
+    let body = json!({ "extensions": extensions, "spec": { "owners": ["alice"] } });
+    lab.operator.put(&Urn::global(Kind::Tenant, "acme"), &body).await.expect("accepted");
+}
+
 /// Launches `web` from the installer, confirms its question on the graphical console, and waits for the installed system.
 pub(super) async fn install(lab: &Lab, home: &Path, firmware: &str, options: &str) {
     let iso = built_iso("installer").expect("the installer");
@@ -72,6 +79,13 @@ async fn installed_guest_keeps_its_cd_through_migrations_and_a_recovery() {
         upload_cd(&lab, home, name);
         rempart(&lab, home, &format!("cd attach web {name} --timeout 120"));
         in_guest(&lab, READ_CD, &format!("label-{name}")).await;
+        // Only the first CD is plain.
+        require_encryption(&lab).await;
+    }
+    for directory in [&lab.agent.data_dir, &lab.cluster.layout.dir] {
+        let arguments = ["-rlaF", "--exclude=serial.log", "label-second"];
+        let found = std::process::Command::new("grep").args(arguments).arg(directory).output();
+        assert_eq!(String::from_utf8_lossy(&found.expect("it runs").stdout), "");
     }
 
     for line in ["snapshot create installed --instance web", "snapshot image installed copy"] {
@@ -108,8 +122,11 @@ async fn installed_guest_keeps_its_cd_through_migrations_and_a_recovery() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn uefi_guest_is_installed_on_an_encrypted_volume() {
     let (lab, home) = (Lab::open(1).await, tempfile::tempdir().expect("a home"));
-    create_sku(&lab.operator, "zz-safe", &[("encryption", "luks")]).await;
-    install(&lab, home.path(), "uefi", "--volume-sku zz-safe").await;
+    require_encryption(&lab).await;
+    install(&lab, home.path(), "uefi", "").await;
+    for urn in [volume("web-boot"), Urn::in_tenant(Kind::Image, "acme", "installer")] {
+        assert_eq!(lab.view(&urn).await.expect("it exists").status.expect("a status")["encrypted"], true);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

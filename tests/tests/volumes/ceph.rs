@@ -112,6 +112,10 @@ async fn guest_runs_and_moves_on_ceph() {
     assert_eq!(definition.matches("username='rempart-h2'").count(), 2, "{definition}");
     let mut shell = Shell::open(&lab, &uid);
     shell.run(&data, "echo sectors $(cat /sys/block/${d#/dev/}/size)", "sectors 4194304").await;
+    // Small reads, of a sector next to a written one and of the last one.
+    let unwritten = "echo x | dd of=$d bs=512 seek=1000001 conv=sync,fsync oflag=direct 2>/dev/null; \
+        echo unwritten-$(for n in 1000000 4194303; do dd if=$d skip=$n count=1 iflag=direct 2>/dev/null; done | tr -d '\\0' | wc -c)";
+    shell.run(&data, unwritten, "unwritten-0").await;
     shell.check(&data, "second").await;
     shell.write(&data, "third").await;
     shell.check(&data, "third").await;
@@ -166,6 +170,10 @@ async fn volumes_in_ceph_are_backed_up_exported_and_rolled_back() {
 
     succeeds(&lab, home.path(), "stop web -w w --timeout 120");
     succeeds(&lab, home.path(), "snapshot restore s -w w --yes --timeout 120");
+    delete(&lab, &snapshot("s")).await;
+    succeeds(&lab, home.path(), "volume encrypt web -w w --timeout 120");
+    let images = ceph.run("rbd", "ls");
+    assert!(!images.contains(".plain") && !images.contains("base-"), "{images}");
     succeeds(&lab, home.path(), "start web -w w --timeout 120");
     booted(&lab, "web", 2).await;
     let mut shell = Shell::open(&lab, &uid);

@@ -125,12 +125,21 @@ async fn encrypted_volume_data_never_appears_in_plaintext() {
         json!({ "spec": { "sizeGB": 2, "skuRef": "skus/le500", "sourceImageRef": "images/golden" } }),
     )
     .await;
-    lab.alice.put(&instance("vm"), &lab.instance_body("vm", disks(&["of-image"]))).await.expect("accepted");
+    lab.alice
+        .put(&instance("vm"), &lab.instance_body("vm", disks(&["of-image", "plain"])))
+        .await
+        .expect("accepted");
     lab.wait_until_active(&instance("vm")).await;
+    // The guest is started before its plain volume has been encrypted.
+    let home = tempfile::tempdir().expect("a home");
+    super::export::succeeds(&lab, home.path(), "volume encrypt plain --no-wait -w w");
     let boots = console(&lab.agent, &uid).matches("tiny: ready").count();
     lab.alice.act(&instance("vm"), "start").await.expect("accepted");
     booted(&lab, "vm", boots + 1).await;
-    Shell::open(&lab, &uid).run(&volume_uid(&lab, "of-image").await, &read, &lines).await;
+    let mut shell = Shell::open(&lab, &uid);
+    for volume in [&volume_uid(&lab, "of-image").await, &plain] {
+        shell.run(volume, &read, &lines).await;
+    }
     let found = [plaintext_files(&data_dir), plaintext_files(&lab.cluster.layout.dir)].concat();
-    assert!(is_plaintext(&found), "{found:?}");
+    assert!(found.is_empty(), "{found:?}");
 }

@@ -12,9 +12,9 @@ use crate::durable;
 use crate::keys::VolumeKey;
 use crate::layout::change_journal_file;
 use rempart_backup_repository::Generation;
-use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 use uuid::Uuid;
 
 /// A volume in a qcow2 file.
@@ -39,8 +39,8 @@ impl FileVolume {
         self.file != self.own
     }
 
-    /// Returns the temporary path for a restore.
-    fn restored_file(&self) -> PathBuf {
+    /// Returns the temporary path for a restore or an encryption.
+    fn replacement_file(&self) -> PathBuf {
         self.file.with_extension(format!("restored{}", durable::UNFINISHED_SUFFIX))
     }
 
@@ -86,16 +86,13 @@ impl FileVolume {
         write: &dyn Fn(RestoreDestination<'_>) -> Result<(), DiskError>,
         size_bytes: u64,
     ) -> Result<(), DiskError> {
-        let restored = self.restored_file();
+        let restored = self.replacement_file();
         volume::delete(&restored)?;
         let restore = || {
             if self.key.is_some() {
                 // QEMU encrypts the data as it is written, so plaintext never reaches the disk, even temporarily.
                 volume::create(self.at(&restored), size_bytes, None)?;
-                write(RestoreDestination::Disk {
-                    image: &ToolImage::qcow2(self.at(&restored)),
-                    reads_zeroes: true,
-                })?;
+                write(RestoreDestination::Disk(&ToolImage::qcow2(self.at(&restored))))?;
             } else {
                 write(RestoreDestination::NewFile(&restored))?;
                 volume::grow(&restored, size_bytes)?;
@@ -137,12 +134,29 @@ impl VolumeDriver for FileVolume {
         volume::grow(self.at(&self.file), size_bytes)
     }
 
+    fn encrypt(&self) -> Result<(), DiskError> {
+        let at = DiskError::at(&self.file);
+        let old = volume::read(&self.file)?.ok_or_else(|| at(io::ErrorKind::NotFound.into()))?;
+        let key = self.key.as_ref().ok_or_else(DiskError::key_mismatch)?;
+        let source = ToolImage::qcow2(VolumePath { path: &self.file, key: old.encrypted.then_some(key) });
+        let copy = self.replacement_file();
+        volume::delete(&copy)?;
+        volume::write_new(&copy, |unfinished| {
+            volume::format(self.at(unfinished), old.virtual_size_bytes, None)?;
+            volume::convert(&source, &ToolImage::qcow2(self.at(unfinished)), &["--target-is-zero".as_ref()])
+        })?;
+        // The journal describes the bitmaps of the old file.
+        volume::delete(&change_journal_file(&self.own))?;
+        fs::rename(&copy, &self.file).map_err(&at)?;
+        self.file.parent().map_or(Ok(()), durable::sync_directory).map_err(at)
+    }
+
     fn delete(&self) -> Result<(), DiskError> {
         SavedVariables::of(&self.own).delete()?;
         self.delete_overlay()?;
         volume::delete(&change_journal_file(&self.own))?;
         // Delete temporary files too: storage pools are never swept, because other hosts use them.
-        let restored = self.restored_file();
+        let restored = self.replacement_file();
         [&durable::unfinished(&self.file), &durable::unfinished(&restored), &restored, &self.file]
             .into_iter()
             .try_for_each(|path| volume::delete(path))

@@ -4,6 +4,7 @@
 //!   volume-UID              a raw image; if encrypted, with a LUKS header before the data
 //!   volume-UID@SNAPSHOT     its snapshots, named by uid
 //!   volume-UID.unfinished   the image while it is being created
+//!   volume-UID.plain        the image while an encrypted copy takes its place
 //!   rempart.UID             a RADOS object, whose attributes hold UEFI variables, the base image and the last backup
 //! ```
 //!
@@ -13,8 +14,10 @@
 
 mod backup_base;
 mod base_image;
+mod holes;
 pub(super) mod image;
 mod luks;
+mod replacement;
 pub(super) mod watchers;
 
 use super::{RestoreDestination, SnapshotView, VolumeContent, VolumeDriver};
@@ -26,6 +29,7 @@ use crate::disk::tool_image::ToolImage;
 use crate::disk::volume::VolumeMetadata;
 use crate::keys::VolumeKey;
 use image::{RbdImage, Shrinking};
+use luks::RbdFormat;
 use rempart_backup_repository::Generation;
 use rempart_ceph::CephPool;
 use std::ops::Range;
@@ -62,13 +66,17 @@ impl RbdVolume {
 
     fn load(&self) -> Result<Option<VolumeMetadata>, DiskError> {
         let image = self.image();
-        let Some(info) = image.info()? else { return Ok(None) };
-        let header_bytes = luks::recorded_header_bytes(&image, &info)?;
+        let Some(info) = self.find_image()? else { return Ok(None) };
+        let format = RbdFormat::recorded(&image, &info)?;
+        let is_encrypted_by_librbd = format == RbdFormat::Librbd;
+        let has_plain_copy = is_encrypted_by_librbd && self.is_being_replaced()?;
+        let old_size = if is_encrypted_by_librbd { self.growing_from()? } else { None };
         let snapshots = image.snapshots()?.into_iter();
         Ok(Some(VolumeMetadata {
-            virtual_size_bytes: info.size_bytes.saturating_sub(header_bytes),
-            base: None,
-            encrypted: header_bytes > 0,
+            virtual_size_bytes: old_size.unwrap_or(info.size_bytes.saturating_sub(format.header_bytes())),
+            base: has_plain_copy.then(|| (self.replaced_image().name.into(), "raw".to_owned())),
+            encrypted: format != RbdFormat::Plain,
+            is_encrypted_by_librbd,
             snapshots: snapshots
                 .filter_map(|snapshot| Some((Uuid::try_parse(&snapshot.name).ok()?, snapshot.taken_unix_ms)))
                 .collect(),
@@ -80,16 +88,6 @@ impl RbdVolume {
         outcome.and(self.reload().map(drop))
     }
 
-    /// Returns an image's content and the size of its header. Unlike qcow2, a raw image would open without its key.
-    fn content(&self, image: &RbdImage<'_>) -> Result<(ToolImage, u64), DiskError> {
-        let header_bytes = luks::header_bytes(image)?;
-        if (header_bytes > 0) != self.key.is_some() {
-            let cause = "the volume's key is missing, or the volume is not encrypted".to_owned();
-            return Err(DiskError::Tool { verb: "open", cause });
-        }
-        Ok((ToolImage::rbd(&self.pool, &image.name, self.key.as_ref()), header_bytes))
-    }
-
     /// Creates the unfinished image with its content.
     fn fill(
         &self,
@@ -97,39 +95,33 @@ impl RbdVolume {
         size_bytes: u64,
         content: VolumeContent<'_>,
     ) -> Result<(), DiskError> {
-        let reads_zeroes = self.key.is_none();
+        let format = if self.key.is_some() { RbdFormat::Librbd } else { RbdFormat::Plain };
         let blank = |size_bytes| {
             match &self.key {
                 Some(key) => luks::create(image, size_bytes, key)?,
                 None => image.create(size_bytes)?,
             }
-            Ok::<_, DiskError>(ToolImage::rbd(&self.pool, &image.name, self.key.as_ref()))
+            format.open(image, self.key.as_ref())
         };
         match content {
             VolumeContent::Blank => drop(blank(size_bytes)?),
             VolumeContent::Image(base) if self.key.is_none() => self.clone_base_image(base, image)?,
             VolumeContent::Image(base) => {
-                image::copy(
-                    &ToolImage::base(&base.file, base.blob.format),
-                    &blank(size_bytes)?,
-                    reads_zeroes,
-                )?;
+                image::copy(&ToolImage::base(&base.file, base.blob.format), &blank(size_bytes)?)?;
             }
             VolumeContent::Copy { source, visible_bytes, .. } => {
-                image::copy(source, &blank(size_bytes.max(visible_bytes))?, reads_zeroes)?;
+                image::copy(source, &blank(size_bytes.max(visible_bytes))?)?;
             }
-            VolumeContent::Restore(write) => {
-                write(RestoreDestination::Disk { image: &blank(size_bytes)?, reads_zeroes })?;
-            }
+            VolumeContent::Restore(write) => write(RestoreDestination::Disk(&blank(size_bytes)?))?,
         }
-        image.resize(size_bytes + luks::header_bytes(image)?, Shrinking::Allowed)
+        image.resize(size_bytes + format.header_bytes(), Shrinking::Allowed)
     }
 
     /// Returns the ranges of the guest's disk that have changed since the RBD snapshot `since`, or ever.
     fn changed_ranges(&self, snapshot: Uuid, since: Option<&str>) -> Result<Vec<Range<u64>>, DiskError> {
         let image = self.image();
         let extents = self.pool.changed_ranges(&image.name, &snapshot.to_string(), since)?;
-        Ok(image::whole_objects(extents, luks::header_bytes(&image)?))
+        Ok(image::whole_objects(extents, RbdFormat::of(&image)?.header_bytes()))
     }
 }
 
@@ -177,8 +169,13 @@ impl VolumeDriver for RbdVolume {
 
     fn grow(&self, size_bytes: u64) -> Result<(), DiskError> {
         self.check_writable()?;
+        self.forget_growth()?;
         let image = self.image();
-        self.changed(image.resize(size_bytes + luks::header_bytes(&image)?, Shrinking::Refused))
+        self.changed(image.resize(size_bytes + RbdFormat::of(&image)?.header_bytes(), Shrinking::Refused))
+    }
+
+    fn encrypt(&self) -> Result<(), DiskError> {
+        self.changed(self.replace_with_encrypted_copy())
     }
 
     fn delete(&self) -> Result<(), DiskError> {
@@ -188,6 +185,7 @@ impl VolumeDriver for RbdVolume {
             }
             // Also without an image of that name: an interrupted removal has moved it to the trash, and continues from there.
             self.unfinished_image().remove()?;
+            self.replaced_image().remove()?;
             self.image().remove()?;
             self.release_base_image()?;
             Ok(self.pool.remove_object(&self.attributes_object())?)
@@ -196,7 +194,24 @@ impl VolumeDriver for RbdVolume {
     }
 
     fn open(&self) -> Result<ToolImage, DiskError> {
-        Ok(self.content(&self.image())?.0)
+        let image = self.image();
+        RbdFormat::of(&image)?.open(&image, self.key.as_ref())
+    }
+
+    fn fill_holes(&self) -> Result<(), DiskError> {
+        self.fill_from(0)
+    }
+
+    fn has_filled_holes(&self) -> Result<bool, DiskError> {
+        Ok(self.filled_bytes()?.is_some())
+    }
+
+    fn begin_filled_growth(&self, size_bytes: u64) -> Result<(), DiskError> {
+        self.changed(self.extend_with_zeroes(size_bytes))
+    }
+
+    fn end_filled_growth(&self) -> Result<(), DiskError> {
+        self.changed(self.forget_growth())
     }
 
     fn prepare_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError> {
@@ -220,6 +235,7 @@ impl VolumeDriver for RbdVolume {
         self.check_writable()?;
         self.check_unshared()?;
         self.forget_backups_before_rollback()?;
+        self.forget_filling()?;
         self.changed(self.image().snapshot_command("rollback", &snapshot.to_string()).map_err(Into::into))
     }
 
@@ -227,8 +243,9 @@ impl VolumeDriver for RbdVolume {
         let image = self.image();
         let found = image.snapshots()?.into_iter().find(|found| found.name == snapshot.to_string());
         let found = found.ok_or(DiskError::SnapshotUnreadable(snapshot, "the volume does not have it"))?;
-        let (content, header_bytes) = self.content(&image)?;
-        let size_bytes = found.size_bytes.saturating_sub(header_bytes);
+        let format = RbdFormat::of(&image)?;
+        let size_bytes = found.size_bytes.saturating_sub(format.header_bytes());
+        let content = format.open(&image, self.key.as_ref())?;
         let image = content.with_options(&format!(",read-only=on,file.snapshot={snapshot}"));
         Ok(SnapshotView { image, size_bytes, visible_bytes: size_bytes })
     }

@@ -81,6 +81,51 @@ impl Storage {
         self.check_snapshots();
         self.check_images();
         self.check_restore();
+        self.check_zeroes();
+        if self.encrypted {
+            self.check_late_encryption();
+        }
+    }
+
+    /// Returns a plain volume with a base image and data of its own, whose key has arrived.
+    fn volume_to_encrypt(&self) -> Uuid {
+        let plain = Storage { encrypted: false, ..self.clone() };
+        let (uid, driver) = plain.create(16, VolumeContent::Image(&self.base_image()));
+        io(&*driver, "write -z 0 64k; write -P 1 9M 1M");
+        assert!(driver.encrypt().is_err(), "without a key");
+        self.volumes.keys.learn(uid, VolumeKey::new(&[5; 32]).unwrap());
+        uid
+    }
+
+    fn check_late_encryption(&self) {
+        self.encrypt_and_delete(self.volume_to_encrypt());
+    }
+
+    fn encrypt_and_delete(&self, uid: Uuid) {
+        let driver = self.driver(uid);
+        for _ in 0..2 {
+            driver.encrypt().unwrap();
+            let found = driver.observe().unwrap().unwrap();
+            assert_eq!((found.virtual_size_bytes, found.encrypted, found.base), (16 * MIB, true, None));
+        }
+        io(
+            &*driver,
+            "read -P 0 0 64k; read -P 7 64k 960k; read -P 0 1M 8M; read -P 1 9M 1M; read -P 0 10M 6M",
+        );
+        driver.delete().unwrap();
+    }
+
+    /// Checks that sectors which were never written read as zeroes, also next to written ones, and after a growth and a rollback.
+    fn check_zeroes(&self) {
+        let (_, driver) = self.create(8, VolumeContent::Blank);
+        let holes = "read -P 0 0 5632; read -P 0 6144 512; read -P 1 5632 512; read -P 0 7168 7M";
+        io(&*driver, &format!("read -P 0 0 8M; write -P 1 5632 512; write -P 2 6656 512; {holes}"));
+        driver.take_snapshot(SNAPSHOTS[0]).unwrap();
+        driver.grow(16 * MIB).unwrap();
+        io(&*driver, "read -P 0 8M 8M; write -P 3 0 8M");
+        driver.restore_snapshot(SNAPSHOTS[0]).unwrap();
+        io(&*driver, holes);
+        driver.delete().unwrap();
     }
 
     fn check_snapshots(&self) {
@@ -150,7 +195,7 @@ impl Storage {
     fn check_images(&self) {
         let base = self.base_image();
         let (uid, driver) = self.create(16, VolumeContent::Image(&base));
-        io(&*driver, "read -P 7 0 1M; read -P 0 1M 7M; write -P 1 9M 1M");
+        io(&*driver, "read -P 7 0 1M; read -P 0 1M 15M; write -P 1 9M 1M");
         driver.take_snapshot(SNAPSHOTS[0]).unwrap();
         let mut reader = self.reader(uid, SNAPSHOTS[0], None);
         assert_eq!([0, 5, 9].map(|mib| byte_at(&mut reader, mib)), [7, 0, 1], "the image's data is included");
@@ -178,10 +223,10 @@ impl Storage {
                     volume::create(file, 8 * MIB, None)?;
                     tool_io(&ToolImage::qcow2(file.into()), "write -P 4 2M 1M");
                 }
-                RestoreDestination::Disk { image, reads_zeroes } => {
-                    let mut writer = NbdWriter::open(image, reads_zeroes, &self.socket()).unwrap();
+                RestoreDestination::Disk(image) => {
+                    let mut writer = NbdWriter::open(image, &self.socket()).unwrap();
                     writer.write(2 * MIB, &vec![4; 1 << 20]).unwrap();
-                    writer.finish(8 * MIB).unwrap();
+                    writer.finish().unwrap();
                 }
             }
             Ok(())
@@ -194,7 +239,7 @@ impl Storage {
         assert_eq!(driver.reload().unwrap(), None);
         driver.create(16 * MIB, VolumeContent::Restore(&write)).unwrap();
         assert_eq!(driver.observe().unwrap().unwrap().virtual_size_bytes, 16 * MIB);
-        io(&*driver, "read -P 0 0 2M; read -P 4 2M 1M; read -P 0 3M 5M");
+        io(&*driver, "read -P 0 0 2M; read -P 4 2M 1M; read -P 0 3M 13M");
         driver.delete().unwrap();
     }
 }

@@ -36,6 +36,7 @@ fn contract(disks: &dyn Disks) {
         virtual_size_bytes: MIB,
         base: None,
         encrypted: false,
+        is_encrypted_by_librbd: false,
         snapshots: Default::default(),
     };
     assert_eq!(disks.volume(VOLUME).unwrap().observe().unwrap(), Some(file.clone()));

@@ -49,6 +49,7 @@ impl VolumeDriver for SimulatedVolume<'_> {
             virtual_size_bytes: size_bytes,
             base,
             encrypted: false,
+            is_encrypted_by_librbd: false,
             snapshots: BTreeMap::new(),
         };
         volumes.insert(self.uid, file);
@@ -57,6 +58,10 @@ impl VolumeDriver for SimulatedVolume<'_> {
 
     fn grow(&self, size_bytes: u64) -> Result<(), DiskError> {
         self.change(|file| file.virtual_size_bytes = size_bytes)
+    }
+
+    fn encrypt(&self) -> Result<(), DiskError> {
+        self.change(|file| (file.encrypted, file.base) = (true, None))
     }
 
     fn delete(&self) -> Result<(), DiskError> {

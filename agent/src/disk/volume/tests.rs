@@ -14,6 +14,7 @@ fn blank_volume_is_created_once_and_grows() {
             virtual_size_bytes: 8 * MIB,
             base: None,
             encrypted: false,
+            is_encrypted_by_librbd: false,
             snapshots: Default::default()
         })
     );
@@ -39,6 +40,7 @@ fn volume_records_its_backing_file_and_format() {
             virtual_size_bytes: 8 * MIB,
             base: Some((base, "raw".into())),
             encrypted: false,
+            is_encrypted_by_librbd: false,
             snapshots: Default::default()
         }
     );
@@ -136,6 +138,7 @@ fn guest_data_is_never_parsed_as_a_header() {
                 virtual_size_bytes: 16 * MIB,
                 base: before.base,
                 encrypted: false,
+                is_encrypted_by_librbd: false,
                 snapshots: Default::default()
             }
         );

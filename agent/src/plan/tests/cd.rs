@@ -6,7 +6,7 @@ use super::*;
 fn attach(fixture: &mut Fixture, digit: &str, state: ImageState) -> Blob {
     let cd = Blob { sha256: Digest::parse(&digit.repeat(64)).unwrap(), ..blob() };
     fixture.world.images.insert(cd.clone(), state);
-    fixture.want_hardware(|hardware| hardware.cd_drives = vec![Some(cd.clone())]);
+    fixture.want_hardware(|hardware| hardware.cd_drives = vec![Some(cd.clone().into())]);
     cd
 }
 

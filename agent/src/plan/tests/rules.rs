@@ -89,6 +89,7 @@ fn existing_volume_file_is_never_recreated() {
         virtual_size_bytes: GIB,
         base: None,
         encrypted: false,
+        is_encrypted_by_librbd: false,
         snapshots: Default::default(),
     };
     fixture.world.volumes.insert(VOLUME, VolumeState::Exists(file));

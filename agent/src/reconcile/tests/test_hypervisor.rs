@@ -7,7 +7,6 @@ use crate::vm::{
     OffCause, RunningDomain,
 };
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use tokio::sync::watch;
@@ -191,8 +190,13 @@ impl Hypervisor for TestHypervisor {
         self.simulated.limit_disk(uuid, disk)
     }
 
-    fn change_cd(&self, uuid: Uuid, drive: u8, image: Option<&Path>) -> Result<(), HypervisorError> {
-        self.simulated.change_cd(uuid, drive, image)
+    fn change_cd(
+        &self,
+        uuid: Uuid,
+        drive: u8,
+        cd: Option<&crate::vm::GuestCd>,
+    ) -> Result<(), HypervisorError> {
+        self.simulated.change_cd(uuid, drive, cd)
     }
 
     fn attach_nic(&self, uuid: Uuid, nic: &GuestNic) -> Result<(), HypervisorError> {

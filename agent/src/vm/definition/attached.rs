@@ -6,10 +6,10 @@ use super::{SATA_ALIAS_PREFIX, WATCHDOG_MODEL, cd_drives, pci};
 use crate::desired::VolumeLimits;
 use crate::disk::source::volume_of_rbd_image;
 use crate::layout::volume_of_file;
-use crate::vm::{Guest, GuestDisk, GuestNic};
+use crate::vm::{Guest, GuestCd, GuestDisk, GuestNic};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use uuid::Uuid;
 
 /// The attachable devices of a domain.
@@ -51,7 +51,7 @@ impl AttachedDevices {
             foreign_disks: BTreeSet::new(),
             overlaid: BTreeSet::new(),
             limits: limited.map(|disk| (disk.volume, disk.limits)).collect(),
-            cd_drives: guest.cd_drives.clone(),
+            cd_drives: guest.cd_files(),
             emulated_devices: guest.emulated_devices,
             watchdog: guest.watchdog,
             is_rescue: guest.is_rescue,
@@ -71,9 +71,9 @@ impl AttachedDevices {
     }
 
     /// Records the new content of a CD drive.
-    pub(crate) fn change_cd(&mut self, drive: u8, image: Option<&Path>) {
+    pub(crate) fn change_cd(&mut self, drive: u8, cd: Option<&GuestCd>) {
         if let Some(content) = self.cd_drives.get_mut(usize::from(drive)) {
-            *content = image.map(Path::to_owned);
+            *content = cd.map(|cd| cd.file.clone());
         }
     }
 

@@ -51,11 +51,21 @@ impl Guest {
             match source {
                 // The path contains the volume's uid.
                 DiskSource::File(path) => fields.path(path),
-                DiskSource::Rbd(RbdAccess { pool_id, pool, user, monitors, has_config }) => {
+                DiskSource::Rbd(RbdAccess {
+                    pool_id,
+                    pool,
+                    user,
+                    monitors,
+                    has_config,
+                    is_encrypted_by_librbd,
+                }) => {
                     let monitors: Vec<_> = monitors.iter().map(ToString::to_string).collect();
                     let config = if *has_config { " config" } else { "" };
-                    fields
-                        .text(&format!("rbd {volume} {pool_id} {pool} {user} {}{config}", monitors.join(",")))
+                    let engine = if *is_encrypted_by_librbd { " librbd" } else { "" };
+                    fields.text(&format!(
+                        "rbd {volume} {pool_id} {pool} {user} {}{config}{engine}",
+                        monitors.join(",")
+                    ))
                 }
             };
             fields.number((*slot).into()).text(serial);
@@ -80,8 +90,9 @@ impl Guest {
             let functions: Vec<_> = functions.iter().map(ToString::to_string).collect();
             fields.text("GPU").text(&functions.join(",")).number(*bar_bytes);
         }
-        for image in cd_drives {
-            fields.text("CD drive").path(image.as_deref().unwrap_or(Path::new("")));
+        // The file's name is its digest, so it implies the encryption.
+        for cd in cd_drives {
+            fields.text("CD drive").path(cd.as_ref().map_or(Path::new(""), |cd| &cd.file));
         }
         if *emulated_devices {
             fields.text("emulated devices");

@@ -153,10 +153,19 @@ struct Auth<'a> {
 }
 
 #[derive(Debug, Serialize)]
-struct Encryption {
+pub(super) struct Encryption {
     #[serde(rename = "@format")]
     format: &'static str,
+    #[serde(rename = "@engine", skip_serializing_if = "Option::is_none")]
+    engine: Option<&'static str>,
     secret: SecretReference,
+}
+
+impl Encryption {
+    /// Returns the element of a LUKS disk that QEMU opens with the hypervisor's `secret`.
+    pub(super) fn luks(secret: Uuid) -> Self {
+        Self { format: "luks", engine: None, secret: SecretReference { kind: "passphrase", uuid: secret } }
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -223,13 +232,14 @@ pub(super) fn volume(
 }
 
 pub(super) fn source(disk: &GuestDisk) -> Result<Source<'_>, DefinitionError> {
-    let secret = SecretReference { kind: "passphrase", uuid: disk.volume };
-    let encryption = disk.encrypted.then_some(Encryption { format: "luks", secret });
+    let is_by_librbd = matches!(&disk.source, DiskSource::Rbd(access) if access.is_encrypted_by_librbd);
+    let engine = is_by_librbd.then_some("librbd");
+    let encryption = disk.encrypted.then_some(Encryption { engine, ..Encryption::luks(disk.volume) });
     Ok(match &disk.source {
         DiskSource::File(path) => {
             Source { file: Some(writable_path("disk path", path)?), encryption, ..Source::default() }
         }
-        DiskSource::Rbd(RbdAccess { pool_id, pool, user, monitors, has_config }) => Source {
+        DiskSource::Rbd(RbdAccess { pool_id, pool, user, monitors, has_config, .. }) => Source {
             file: None,
             protocol: Some("rbd"),
             name: Some(format!("{}/{}", writable("Ceph pool", pool)?, rbd_image_name(disk.volume))),

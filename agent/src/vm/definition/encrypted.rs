@@ -2,7 +2,7 @@
 //!
 //! libvirt logs QEMU's command line in the guest's log. It contains the disk keys, wrapped with a key that is stored in a nearby
 //! file, so anyone who takes the host's disk could open the volumes. Hot-plugged disks are not logged. A SATA disk cannot be
-//! hot-plugged, so it stays, and its key is overwritten in the log.
+//! hot-plugged, nor can every libvirt do that with one that librbd encrypts. Such a disk stays, and its key is overwritten in the log.
 
 use super::SEED_SERIAL;
 
@@ -18,6 +18,11 @@ pub struct SplitDomain {
     pub encrypted: Vec<String>,
 }
 
+/// Returns whether librbd encrypts the disk of libvirt's `element`.
+pub fn uses_librbd(element: &str) -> bool {
+    element.contains(" engine='librbd'")
+}
+
 /// Splits `document`, which must come from libvirt, so that its text nodes contain no "<".
 pub fn split(document: &str) -> SplitDomain {
     let (mut parted, mut rest) = (SplitDomain { document: String::new(), encrypted: Vec::new() }, document);
@@ -25,7 +30,7 @@ pub fn split(document: &str) -> SplitDomain {
         let end = rest[begin..].find("</disk>").map_or(rest.len(), |end| begin + end + "</disk>".len());
         let disk = &rest[begin..end];
         parted.document.push_str(&rest[..begin]);
-        if disk.contains("<encryption ") && !disk.contains("bus='sata'") {
+        if disk.contains("<encryption ") && !disk.contains("bus='sata'") && !uses_librbd(disk) {
             parted.encrypted.push(disk.to_owned());
         } else {
             parted.document.push_str(disk);

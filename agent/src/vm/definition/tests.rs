@@ -94,6 +94,7 @@ pub(super) fn rbd_source(user: &str) -> DiskSource {
         user: user.into(),
         monitors,
         has_config: false,
+        is_encrypted_by_librbd: false,
     })
 }
 

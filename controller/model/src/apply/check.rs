@@ -92,6 +92,7 @@ impl Tx {
             ));
         }
         let has_smtp = self.check_smtp_value(put, &mut faults);
+        let has_late_encryption = self.check_volume_encryption(put, &mut faults);
         let is_instance_at =
             |version: ClusterVersion| urn.kind() == Kind::Instance && self.state.core.version >= version;
         let is_known = |key: &&String| {
@@ -107,6 +108,7 @@ impl Tx {
                 || [PROFILE, WATCHDOG, SMBIOS_UUID].contains(&key.as_str())
                     && is_instance_at(ClusterVersion::WITH_HARDWARE_PROFILES)
                 || *key == SMTP && has_smtp
+                || *key == ENCRYPTION && has_late_encryption
                 || *key == REQUIRE_ENCRYPTION
                     && urn.kind() == Kind::Tenant
                     && self.state.core.version >= ClusterVersion::WITH_REQUIRED_ENCRYPTION

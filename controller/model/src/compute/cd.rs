@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use rempart_api::Urn;
 use rempart_api::cd::{self, CD, DRIVER_CD, DRIVES, MAX_SIZE_GB};
-use rempart_api::storage::{BlobFormat, BlobSpec};
+use rempart_api::storage::BlobFormat;
 
 use crate::core::conflicts::Operation;
 use crate::core::message::Message;
-use crate::core::object::{Detail, Object};
+use crate::core::object::{CdFile, Detail, Object};
 use crate::core::refusal::{FieldError, Refusal, RefusalClass};
 use crate::core::state::permissions::VerbSet;
 use crate::core::state::{SHARED_TENANT, State};
@@ -19,7 +19,7 @@ use crate::core::tx::Tx;
 
 impl Object {
     /// Returns the file in each drive that an instance's guest has; `None` for an empty one.
-    pub(crate) fn loaded_cds(&self) -> Vec<Option<&Arc<BlobSpec>>> {
+    pub(crate) fn loaded_cds(&self) -> Vec<Option<&Arc<CdFile>>> {
         if let Some(rescue) = self.rescue() {
             return vec![Some(&rescue.content)];
         }
@@ -30,7 +30,7 @@ impl Object {
     }
 
     /// Returns the file of the instance's own CD in one of [`DRIVES`].
-    pub(crate) fn cd(&self, drive: &str) -> Option<&Arc<BlobSpec>> {
+    pub(crate) fn cd(&self, drive: &str) -> Option<&Arc<CdFile>> {
         let Detail::Instance(instance) = &self.detail else { return None };
         if drive == DRIVER_CD { &instance.driver_cd } else { &instance.cd }.as_ref()
     }
@@ -62,7 +62,7 @@ impl State {
         instance: &Urn,
         drive: &str,
         value: &str,
-    ) -> Result<Arc<BlobSpec>, Refusal> {
+    ) -> Result<Arc<CdFile>, Refusal> {
         let invalid = |why: Message| Refusal::invalid(vec![FieldError::extension(drive, why)]);
         let urn = cd::image(instance.tenant(), value).ok_or_else(|| {
             invalid(message!(
@@ -87,21 +87,16 @@ impl State {
                 vec![FieldError::extension(drive, why)],
             ));
         }
-        if image.encrypted.is_some() {
-            return Err(invalid(message!(
-                "cd.encrypted",
-                "image {value} is encrypted, but a CD cannot be; upload it with rempart image upload, or with encrypt=false"
-            )));
-        }
-        let content = image.content.as_ref().filter(|content| content.format == BlobFormat::Raw);
-        let content = content.ok_or_else(|| invalid(not_an_iso(&urn)))?;
-        if content.size_bytes > MAX_SIZE_GB << 30 {
+        let iso = image.disk().filter(|disk| disk.format == BlobFormat::Raw);
+        let (iso, content) = iso.zip(image.content.as_deref()).ok_or_else(|| invalid(not_an_iso(&urn)))?;
+        if iso.size_bytes > MAX_SIZE_GB << 30 {
             return Err(invalid(message!(
                 "cd.too-large",
                 "image {value} exceeds the limit of {MAX_SIZE_GB} GB for a CD; create a volume from it instead"
             )));
         }
-        Ok(content.clone())
+        let key_id = image.encrypted.as_ref().map(|container| container.key_id);
+        Ok(Arc::new(CdFile { blob: content.clone(), key_id }))
     }
 }
 

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use rempart_api::compute::InstanceSpec;
 use rempart_api::hardware::HardwareProfile;
 use rempart_api::network::IpVersion;
-use rempart_api::storage::BlobSpec;
 use uuid::Uuid;
 
 use crate::core::cidr_block::number_of;
-use crate::core::object::{DesiredPower, Detail, Hardware, HardwareNic, InstanceDetail, Mac, Object};
+use crate::core::object::{CdFile, DesiredPower, Detail, Hardware, HardwareNic, InstanceDetail, Mac, Object};
 use crate::core::planted::planted;
 use crate::core::state::State;
 use crate::network::provider_networks::desired::StaticAddresses;
@@ -31,7 +30,7 @@ pub struct DesiredInstance {
     /// Network interfaces.
     pub nics: Vec<DesiredNic>,
     /// The content of each CD drive; `None` for an empty one.
-    pub cd_drives: Vec<Option<Arc<BlobSpec>>>,
+    pub cd_drives: Vec<Option<Arc<CdFile>>>,
     /// The hardware profile.
     pub profile: HardwareProfile,
     /// Whether the guest has a watchdog.

@@ -126,7 +126,7 @@ impl SpecRules for InstanceSpec {
         };
         let rescue = object.rescue().filter(|rescue| is_own(&rescue.system.image));
         let cds = instance.cd.iter().chain(&instance.driver_cd).chain(rescue.map(|rescue| &rescue.content));
-        sums.add(Countable::StorageGb, cds.map(|cd| cd.size_bytes.div_ceil(1 << 30)).sum());
+        sums.add(Countable::StorageGb, cds.map(|cd| cd.blob.size_bytes.div_ceil(1 << 30)).sum());
         sums.powered_on = u64::from(instance.power.on && !object.is_deleting());
     }
 

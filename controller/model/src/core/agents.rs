@@ -44,14 +44,18 @@ pub enum AgentFeature {
     ProviderNetworks,
     /// Uploads that stream into a volume, and their verification.
     VolumeUploads,
-    /// Images of encrypted volumes. An older agent would store its copy in plain text.
+    /// Encrypted images. An older agent would store its copy of a volume in plain text, and refuses an encrypted CD.
     EncryptedImages,
     /// The encryption of an encrypted volume's TPM on its host.
     EncryptedTpms,
+    /// Volumes in Ceph that librbd encrypts. An older agent refuses them.
+    EncryptedRbdImages,
+    /// The encryption of a volume that exists.
+    LateEncryption,
 }
 
 impl AgentFeature {
-    const ALL: [AgentFeature; 18] = [
+    const ALL: [AgentFeature; 20] = [
         Self::CustomRoutes,
         Self::LoadBalancers,
         Self::ModelEndpoints,
@@ -70,6 +74,8 @@ impl AgentFeature {
         Self::VolumeUploads,
         Self::EncryptedImages,
         Self::EncryptedTpms,
+        Self::EncryptedRbdImages,
+        Self::LateEncryption,
     ];
 
     /// Returns the first release whose agents have the feature.
@@ -91,7 +97,9 @@ impl AgentFeature {
             | Self::SmbiosUuids
             | Self::ProviderNetworks
             | Self::VolumeUploads => Release::new(0, 5),
-            Self::EncryptedImages | Self::EncryptedTpms => Release::new(0, 6),
+            Self::EncryptedImages | Self::EncryptedTpms | Self::EncryptedRbdImages | Self::LateEncryption => {
+                Release::new(0, 6)
+            }
         }
     }
 
@@ -118,9 +126,15 @@ impl AgentFeature {
             Self::SmbiosUuids => message!("agent.feature-smbios-uuids", "imported SMBIOS UUIDs"),
             Self::ProviderNetworks => message!("agent.feature-provider-networks", "provider networks"),
             Self::EncryptedTpms => message!("agent.feature-encrypted-tpms", "encrypted TPMs"),
+            Self::EncryptedRbdImages => {
+                message!("agent.feature-encrypted-rbd-images", "new encrypted volumes in Ceph")
+            }
+            Self::LateEncryption => {
+                message!("agent.feature-late-encryption", "the encryption of existing volumes")
+            }
             Self::VolumeUploads => message!("agent.feature-volume-uploads", "uploads into volumes"),
             Self::EncryptedImages => {
-                message!("agent.feature-encrypted-images", "images of encrypted volumes")
+                message!("agent.feature-encrypted-images", "encrypted images")
             }
         }
     }
@@ -146,7 +160,9 @@ impl AgentFeature {
             | Self::AcmeChallenges
             | Self::ChangeTracking
             | Self::EncryptedImages
-            | Self::EncryptedTpms => false,
+            | Self::EncryptedTpms
+            | Self::EncryptedRbdImages
+            | Self::LateEncryption => false,
         }
     }
 }

@@ -61,6 +61,7 @@ listed! {
         AttachVolume => "Give a volume to another instance",
         GrowBootVolume => "Grow a boot volume",
         GrowDataVolume => "Grow another volume",
+        EncryptVolume => "Encrypt a volume",
         DeleteVolume => "Delete a volume",
         TakeSnapshot => "Take a snapshot, or back up",
         RestoreSnapshot => "Restore a snapshot",

@@ -45,7 +45,7 @@ pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
 pub use image::{DownloadProgress, ImageDetail, ImageDownload};
 pub use inference::{EndpointRollout, EngineSettings, ModelDetail, ModelFootprint, StoredModel};
 pub use instance::{
-    DesiredPower, DetachingDisk, ImportedIdentity, InstanceDetail, OffCause, PendingBootVolume,
+    CdFile, DesiredPower, DetachingDisk, ImportedIdentity, InstanceDetail, OffCause, PendingBootVolume,
     PendingChange, PendingDataVolume, PendingSize, RescueMode, RescueSystem,
 };
 pub use layout::{Layout, ReadError};

@@ -279,6 +279,8 @@ impl ClusterVersion {
     pub const WITH_ENCRYPTED_IMAGES: ClusterVersion = ClusterVersion(7);
     /// The first version whose operators can require the encryption of volumes.
     pub const WITH_REQUIRED_ENCRYPTION: ClusterVersion = ClusterVersion(7);
+    /// The first version whose volumes can be encrypted after their creation.
+    pub(crate) const WITH_LATE_ENCRYPTION: ClusterVersion = ClusterVersion(7);
     /// The first version whose controllers all read a wrapped root key.
     pub const WITH_WRAPPED_ROOT_KEY: ClusterVersion = ClusterVersion(7);
 

@@ -30,12 +30,15 @@ pub struct FeatureGap {
 /// Returns the features for those devices of an instance that it did not have `before`.
 fn device_features(instance: &Object, before: Option<&Object>) -> impl Iterator<Item = AgentFeature> {
     let earlier = before.map(Object::loaded_cds).unwrap_or_default();
-    let has_cd = instance.loaded_cds().iter().any(|cd| cd.is_some() && !earlier.contains(cd));
+    let mut new_cds = instance.loaded_cds();
+    new_cds.retain(|cd| cd.is_some() && !earlier.contains(cd));
+    let has_encrypted_cd = new_cds.iter().flatten().any(|cd| cd.key_id.is_some());
     let has_profile = instance.profile() != HardwareProfile::default()
         && Some(instance.profile()) != before.map(Object::profile);
     let has_watchdog = instance.has_watchdog() && !before.is_some_and(Object::has_watchdog);
     [
-        has_cd.then_some(AgentFeature::CdDrives),
+        (!new_cds.is_empty()).then_some(AgentFeature::CdDrives),
+        has_encrypted_cd.then_some(AgentFeature::EncryptedImages),
         has_profile.then_some(AgentFeature::HardwareProfiles),
         has_watchdog.then_some(AgentFeature::Watchdogs),
         instance.smbios_uuid().filter(|_| before.is_none()).map(|_| AgentFeature::SmbiosUuids),
@@ -45,6 +48,21 @@ fn device_features(instance: &Object, before: Option<&Object>) -> impl Iterator<
 }
 
 impl State {
+    /// Returns the features that the encryption of a volume uses.
+    fn encryption_features(&self, volume: &Object) -> Vec<AgentFeature> {
+        let mut features = Vec::new();
+        if let Detail::Volume(detail) = &volume.detail
+            && detail.encrypted
+        {
+            let host = volume.placement().and_then(|on| self.host_detail(&on.host));
+            let is_in_ceph = host.is_some_and(|host| host.ceph_pool_of(volume).is_some());
+            features.extend(detail.has_tpm.then_some(AgentFeature::EncryptedTpms));
+            features.extend(detail.encrypting.then_some(AgentFeature::LateEncryption));
+            features.extend(is_in_ceph.then_some(AgentFeature::EncryptedRbdImages));
+        }
+        features
+    }
+
     /// Returns whether some agent is outdated, and every controller takes that into account.
     pub(crate) fn gates_agents(&self) -> bool {
         !self.outdated.is_empty() && self.core.version >= ClusterVersion::WITH_AGENT_GATE
@@ -70,12 +88,10 @@ impl State {
         features.extend(instance.gpus().map(|_| AgentFeature::Gpus));
         features.extend(device_features(instance, None));
         features.extend(self.volumes_with_tpm(instance).first().map(|_| AgentFeature::HardwareProfiles));
-        let has_encrypted_tpm = |volume: &Object| matches!(&volume.detail, Detail::Volume(detail) if detail.has_tpm && detail.encrypted);
         // Controllers of 0.5.0 would decide differently.
-        if self.core.version >= ClusterVersion::WITH_ENCRYPTED_IMAGES
-            && self.linked(instance, Kind::BlockStorage).any(has_encrypted_tpm)
-        {
-            features.insert(AgentFeature::EncryptedTpms);
+        if self.core.version >= ClusterVersion::WITH_ENCRYPTED_IMAGES {
+            let volumes = self.linked(instance, Kind::BlockStorage);
+            features.extend(volumes.flat_map(|volume| self.encryption_features(volume)));
         }
         features.extend(self.incomplete_volumes(instance).next().map(|_| AgentFeature::VolumeUploads));
         features

@@ -96,7 +96,7 @@ impl HostDetail {
         self.report.pools.iter().flat_map(|pool| pool.client_addresses.iter().copied())
     }
 
-    fn ceph_pool_of(&self, volume: &Object) -> Option<&HostPool> {
+    pub(super) fn ceph_pool_of(&self, volume: &Object) -> Option<&HostPool> {
         let name = &volume.pool()?.name;
         self.report.pools.iter().find(|pool| pool.name == *name && pool.ceph.is_some())
     }

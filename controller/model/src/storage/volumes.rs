@@ -4,6 +4,7 @@ pub(crate) mod apply;
 pub(crate) mod desired;
 pub(crate) mod encryption;
 pub(crate) mod explain;
+mod late_encryption;
 pub(crate) mod limits;
 pub(crate) mod locked;
 pub(crate) mod pools;
@@ -62,6 +63,7 @@ impl SpecRules for BlockStorageSpec {
             }
         }
         tx.admit_volume(&mut object, self, put.old_spec)?;
+        tx.admit_late_encryption(&mut object, self)?;
         let is_on_host =
             matches!(&object.detail, Detail::Volume(volume) if volume.realised_size_gb.is_some());
         Ok(if is_on_host { tx.write(object) } else { put.activate(tx, object) })
@@ -102,7 +104,8 @@ impl SpecRules for BlockStorageSpec {
         fields.set_some("backedUpAt", volume.backed_up_at());
         fields.set_some("customerKey", volume.customer_key.is_some().then_some(true));
         fields.set_some("locked", volume.locked.then_some(true));
-        fields.set_some("encrypted", volume.encrypted.then_some(true));
+        fields.set_some("encrypted", (volume.encrypted && !volume.encrypting).then_some(true));
+        fields.set_some("encrypting", volume.encrypting.then_some(true));
         fields.set_some("blank", volume.is_blank().then_some(true));
         fields.set_some("tpm", volume.has_tpm.then_some(true));
         fields.set_some("upload", volume.upload.as_deref());

@@ -232,6 +232,7 @@ fn objects() -> Vec<Object> {
             let detail = match kind {
                 Kind::Instance => Detail::Instance(Box::new(instance(OffCause::Guest))),
                 Kind::BlockStorage => Detail::Volume(Box::new(VolumeDetail {
+                    encrypting: false,
                     has_tpm: false,
                     imported_tpm: None,
                     upload: None,
@@ -400,11 +401,11 @@ fn objects() -> Vec<Object> {
     let mut with_cd = newer.clone();
     with_cd.extensions = crate::map(&[(rempart_api::cd::CD, "public/installer")]).into();
     if let Detail::Instance(instance) = &mut with_cd.detail {
-        instance.cd = Some(blob(BlobFormat::Raw).into());
+        instance.cd = Some(Arc::new(blob(BlobFormat::Raw).into()));
     }
     let mut rescued = newer.clone();
     if let Detail::Instance(instance) = &mut rescued.detail {
-        let (system, content) = (crate::workflows::rescue_system(), blob(BlobFormat::Raw).into());
+        let (system, content) = (crate::workflows::rescue_system(), Arc::new(blob(BlobFormat::Raw).into()));
         instance.rescue = Some(Box::new(rempart_model::RescueMode { system, content, was_on: true }));
     }
     let mut revised = newer.clone();
@@ -511,6 +512,8 @@ fn objects() -> Vec<Object> {
     objects.push(crate::grants::tenant(&objects));
     objects.push(crate::object_storage::row_with_a_limited_key(&objects));
     objects.push(crate::images::encrypted_row(&objects));
+    objects.push(crate::uploads::encrypting_row(&objects));
+    objects.push(crate::images::instance_with_encrypted_cd(&objects));
     objects
 }
 

@@ -46,3 +46,10 @@ pub(crate) fn rows(objects: &[Object]) -> [Object; 4] {
         },
     )
 }
+
+pub(crate) fn encrypting_row(objects: &[Object]) -> Object {
+    let mut object = objects.iter().find(|object| object.spec.kind() == Kind::BlockStorage).unwrap().clone();
+    let Detail::Volume(volume) = &mut object.detail else { unreachable!() };
+    (volume.encrypted, volume.encrypting) = (true, true);
+    object
+}

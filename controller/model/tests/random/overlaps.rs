@@ -212,6 +212,12 @@ impl World {
             Request::GrowBootVolume | Request::GrowDataVolume => {
                 self.set(&volume(disk), "sizeGB", json!(if name == "first" { 3 } else { 4 }));
             }
+            Request::EncryptVolume => {
+                let Some(old) = self.log.state.get(&volume(disk)) else { return };
+                let mut put = self.put_command(volume(disk), old.spec.to_json());
+                put.extensions.insert(rempart_api::storage::ENCRYPTION.to_owned(), "luks".to_owned());
+                let _ = self.propose(Command::Put(Box::new(put)));
+            }
             Request::TakeSnapshot => {
                 self.try_put(in_w1(Kind::Snapshot, name), json!({"blockStorageRef": disk}))
             }

@@ -1,7 +1,7 @@
 //! Converts the desired state of an instance, and adds the secrets that its guest needs.
 
 use rempart_api::hardware::HardwareProfile;
-use rempart_model::{DesiredInstance, DesiredNic};
+use rempart_model::{CdFile, DesiredInstance, DesiredNic};
 use rempart_proto::agent::v1 as proto;
 
 use super::{blob, firmware, origin, presence, uid_or_empty};
@@ -41,7 +41,7 @@ pub(in crate::fleet) fn instance(instance: DesiredInstance, sealer: &Sealer) -> 
             cd_drives: instance
                 .cd_drives
                 .iter()
-                .map(|cd| proto::CdDrive { image: cd.as_deref().map(blob) })
+                .map(|cd| cd.as_deref().map(|cd| cd_drive(cd, sealer)).unwrap_or_default())
                 .collect(),
             gpus: hardware.gpus.map(|gpus| proto::GuestGpus { model: gpus.model, count: gpus.count }),
         }),
@@ -66,6 +66,16 @@ pub(in crate::fleet) fn instance(instance: DesiredInstance, sealer: &Sealer) -> 
         uefi_variables: instance.uefi_variables,
         service: None,
     }
+}
+
+fn cd_drive(cd: &CdFile, sealer: &Sealer) -> proto::CdDrive {
+    let mut image = blob(&cd.blob);
+    let mut key = Vec::new();
+    if let Some(key_id) = cd.key_id {
+        image.format = proto::ImageFormat::Luks.into();
+        key = sealer.volume_key(key_id).into();
+    }
+    proto::CdDrive { image: Some(image), key }
 }
 
 fn seed_nic(nic: &DesiredNic) -> proto::SeedNic {

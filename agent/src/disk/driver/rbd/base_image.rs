@@ -45,7 +45,7 @@ impl RbdVolume {
         let upload = self.claimed_base_image();
         upload.create(base.blob.virtual_size_bytes.next_multiple_of(512))?;
         let source = ToolImage::base(&base.file, base.blob.format);
-        image::copy(&source, &ToolImage::rbd(&self.pool, &upload.name, None), true)?;
+        image::copy(&source, &ToolImage::rbd(&self.pool, &upload.name))?;
         upload.snapshot_command("create", SNAPSHOT)?;
         match upload.rename(shared) {
             // Another upload was faster.

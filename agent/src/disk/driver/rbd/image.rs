@@ -81,10 +81,9 @@ impl RbdImage<'_> {
 }
 
 /// Copies `source` to the start of the empty disk `target`.
-pub(super) fn copy(source: &ToolImage, target: &ToolImage, reads_zeroes: bool) -> Result<(), DiskError> {
+pub(super) fn copy(source: &ToolImage, target: &ToolImage) -> Result<(), DiskError> {
     // Without a cache mode, qemu-img would not flush.
-    let options = ["-t", "none", "-W"].into_iter().chain(reads_zeroes.then_some("--target-is-zero"));
-    volume::convert(source, target, &Vec::from_iter(options.map(OsStr::new)))
+    volume::convert(source, target, &["-t", "none", "-W", "--target-is-zero"].map(OsStr::new))
 }
 
 /// Extends extents to whole objects, merges them, and converts them to offsets behind a header. Ceph's exact extents depend on how

@@ -70,6 +70,9 @@ fn encrypted_rbd_images_pass_the_suite_and_need_their_key() {
     let storage = Storage { encrypted: true, ..cluster.host("h1") };
     storage.check_all();
     backups_know_the_changes_since_their_base(&storage);
+    image_that_qemu_has_encrypted_stays_usable(&cluster, &storage);
+    qemu_reads_zeroes_once_the_holes_are_filled(&storage);
+    encryption_continues_after_a_crash_between_the_renames(&cluster, &storage);
     cluster.wait_until_empty();
     let (uid, driver) = storage.create(8, VolumeContent::Blank);
     driver.take_snapshot(SNAPSHOTS[0]).unwrap();
@@ -79,6 +82,68 @@ fn encrypted_rbd_images_pass_the_suite_and_need_their_key() {
         storage.driver(uid).open_snapshot(SNAPSHOTS[0]).is_err(),
         "ciphertext would pass for the content"
     );
+}
+
+fn encryption_continues_after_a_crash_between_the_renames(cluster: &Cluster, storage: &Storage) {
+    let uid = storage.volume_to_encrypt();
+    let name = rbd_image_name(uid);
+    cluster.ceph.run("rbd", &["rename", &name, &format!("{name}.plain")]).unwrap();
+    assert!(!storage.driver(uid).reload().unwrap().unwrap().encrypted);
+    storage.encrypt_and_delete(uid);
+}
+
+fn qemu_reads_zeroes_once_the_holes_are_filled(storage: &Storage) {
+    let (uid, driver) = storage.create(24, VolumeContent::Blank);
+    let pool = &storage.volumes.ceph.usable(storage.pool.as_ref().unwrap()).unwrap();
+    let by_qemu = ToolImage::qemu_luks(pool, &rbd_image_name(uid), &storage.volumes.keys.of(uid).unwrap());
+    let content = "read -P 0 0 512; read -P 1 512 512; read -P 0 1k 23M";
+    io(&*driver, "write -P 1 512 512");
+    driver.take_snapshot(SNAPSHOTS[0]).unwrap();
+    driver.fill_holes().unwrap();
+    io(&*driver, "discard 4M 8M; write -z -u 12M 8M");
+    tool_io(&by_qemu, content);
+
+    let size_mib = || driver.observe().unwrap().unwrap().virtual_size_bytes / MIB;
+    for _ in 0..2 {
+        driver.begin_filled_growth(32 * MIB).unwrap();
+        assert_eq!(size_mib(), 24, "the guest may not have been told");
+    }
+    driver.end_filled_growth().unwrap();
+    assert_eq!(size_mib(), 32);
+    tool_io(&by_qemu, "read -P 0 24M 8M");
+
+    driver.restore_snapshot(SNAPSHOTS[0]).unwrap();
+    driver.fill_holes().unwrap();
+    tool_io(&by_qemu, content);
+    driver.delete().unwrap();
+}
+
+/// Release 0.5.0 let qemu-img write the header, which is smaller than an object.
+fn image_that_qemu_has_encrypted_stays_usable(cluster: &Cluster, storage: &Storage) {
+    let uid = storage.bind();
+    let (file, key) = (cluster.dir.path().join("luks"), storage.volumes.keys.of(uid).unwrap());
+    let header_sectors = rempart_luks::Cipher::Xts.header_sectors();
+    let header = rempart_luks::Header::random(header_sectors).unwrap().to_bytes(key.text().as_bytes());
+    let (mut bytes, header_bytes) = (header.unwrap(), header_sectors as usize * 512);
+    bytes.resize(header_bytes + (8 << 20), 0);
+    std::fs::write(&file, bytes).unwrap();
+    tool_io(&ToolImage::container(&file, &key), "write -P 6 0 8M");
+    let name = rbd_image_name(uid);
+    cluster.ceph.run("rbd", &["import", "--image-feature=layering", file.to_str().unwrap(), &name]).unwrap();
+    let record = ["image-meta", "set", &name, "rempart.luks-header-bytes", &header_bytes.to_string()];
+    cluster.ceph.run("rbd", &record).unwrap();
+
+    let driver = storage.driver(uid);
+    let found = driver.reload().unwrap().unwrap();
+    assert_eq!(
+        (found.virtual_size_bytes, found.encrypted, found.is_encrypted_by_librbd),
+        (8 * MIB, true, false)
+    );
+    driver.take_snapshot(SNAPSHOTS[0]).unwrap();
+    driver.grow(16 * MIB).unwrap();
+    io(&*driver, "read -P 6 0 8M; write -P 1 15M 1M");
+    storage.check_copy(&driver.open_snapshot(SNAPSHOTS[0]).unwrap(), "read -P 6 0 8M; read -P 0 8M 8M");
+    driver.delete().unwrap();
 }
 
 fn hosts_share_a_base_image_until_its_last_clone_is_deleted(cluster: &Cluster, first: &Storage) {
@@ -152,7 +217,7 @@ fn client_of_another_host_is_noticed(storage: &Storage) {
     let pool = &storage.volumes.ceph.usable(storage.pool.as_ref().unwrap()).unwrap();
     let image = RbdImage { pool, name: rbd_image_name(uid) };
     let as_another_host = || watchers::wait_for_other_hosts(&image, &[].into(), Duration::ZERO);
-    let client = NbdWriter::open(&driver.open().unwrap(), true, &storage.socket()).unwrap();
+    let client = NbdWriter::open(&driver.open().unwrap(), &storage.socket()).unwrap();
     driver.check_unshared().unwrap();
     assert!(matches!(as_another_host(), Err(DiskError::OpenElsewhere(address)) if address.is_loopback()));
     drop(client);

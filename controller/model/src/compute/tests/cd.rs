@@ -24,7 +24,7 @@ fn set_cd(world: &mut World, vm: &Urn, value: &str) -> Outcome {
 
 /// Returns the name and the size in GB of an instance's CD.
 fn drive<'a>(world: &'a World, vm: &Urn) -> (&'a str, Option<u64>) {
-    (&world.get(vm).extensions[CD], world.get(vm).cd(CD).map(|cd| cd.size_bytes >> 30))
+    (&world.get(vm).extensions[CD], world.get(vm).cd(CD).map(|cd| cd.blob.size_bytes >> 30))
 }
 
 #[test]

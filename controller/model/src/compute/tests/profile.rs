@@ -302,7 +302,7 @@ fn windows_gets_drivers_and_time_to_shut_down_and_keeps_its_platform() {
         .unwrap();
     world.converge();
     let sizes = |world: &World, urn| -> Vec<_> {
-        world.get(urn).loaded_cds().iter().map(|cd| cd.map_or(0, |cd| cd.size_bytes >> 30)).collect()
+        world.get(urn).loaded_cds().iter().map(|cd| cd.map_or(0, |cd| cd.blob.size_bytes >> 30)).collect()
     };
     let early = instance("early");
     assert_eq!([sizes(&world, &early), sizes(&world, &vm)], [[0, 0], [5, 1]]);

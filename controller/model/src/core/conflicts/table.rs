@@ -130,6 +130,14 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             | StoppedForMigration | AwaitingCapacity | Resizing | Rebuilding | Changing | CreatingImage
             | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
+        Operation::EncryptVolume => match activity {
+            // These read or write the plain data, or have planned for a plain volume.
+            Detaching | Attaching | EnteringPool | PreparingMigration | Transferring | Rebuilding
+            | RestoringInPlace | CreatingImage | ImageAwaitingStop | Uploading => Refuse,
+            // Work on a snapshot needs no decision, because a volume that has one is refused anyway.
+            DetachingOverdue | StoppedForMigration | AwaitingCapacity | Resizing | Changing
+            | RestoringSnapshot | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
+        },
         Operation::DeleteVolume => match activity {
             Uploading => Supersede,
             Detaching => Refuse,

@@ -98,6 +98,8 @@ fn request(
         | Operation::MigrateVolume
         | Operation::FailOver
         | Operation::UndoRecovery => return None,
+        // This needs a volume without snapshots, so the tests of encryption cover it.
+        Operation::EncryptVolume => return None,
     })
 }
 

@@ -58,9 +58,9 @@ pub struct InstanceDetail {
     /// The managed service that the guest runs, once its host has reported on it.
     pub service: Option<Box<ServiceDetail>>,
     /// The content that the image in the CD drive had when it was attached.
-    pub cd: Option<Arc<BlobSpec>>,
+    pub cd: Option<Arc<CdFile>>,
     /// The same for the driver CD.
-    pub driver_cd: Option<Arc<BlobSpec>>,
+    pub driver_cd: Option<Arc<CdFile>>,
     /// Set while the instance is in rescue mode.
     pub rescue: Option<Box<RescueMode>>,
 }
@@ -151,9 +151,27 @@ pub struct RescueMode {
     /// The requested system.
     pub system: RescueSystem,
     /// The content that its image had at the time of the request.
-    pub content: Arc<BlobSpec>,
+    pub content: Arc<CdFile>,
     /// Whether the instance's own system was meant to run when the rescue began.
     pub was_on: bool,
+}
+
+/// The file in a CD drive.
+#[serde_with::skip_serializing_none]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CdFile {
+    /// The ISO image, or the LUKS container that holds it.
+    #[serde(flatten)]
+    pub blob: BlobSpec,
+    /// The id from which the key of that container is derived.
+    pub key_id: Option<Uuid>,
+}
+
+impl From<BlobSpec> for CdFile {
+    fn from(blob: BlobSpec) -> Self {
+        Self { blob, key_id: None }
+    }
 }
 
 /// A change that is made as soon as the guest has stopped.
@@ -306,9 +324,9 @@ struct StoredInstance {
     incoming: Option<Box<IncomingPlacement>>,
     awaited: Option<Box<AwaitedChanges>>,
     service: Option<Box<ServiceDetail>>,
-    cd: Option<Arc<BlobSpec>>,
+    cd: Option<Arc<CdFile>>,
     rescue: Option<Box<RescueMode>>,
-    driver_cd: Option<Arc<BlobSpec>>,
+    driver_cd: Option<Arc<CdFile>>,
 }
 
 impl From<StoredInstance> for InstanceDetail {

@@ -32,6 +32,9 @@ pub struct VolumeDetail {
     /// Whether the data is encrypted.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub encrypted: bool,
+    /// Whether the host has yet to replace the plain data with an encrypted copy. `encrypted` is set already.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub encrypting: bool,
     /// Set if the tenant holds the key. Otherwise the key is derived from the root key and the volume's uid.
     pub customer_key: Option<Box<CustomerKey>>,
     /// Whether its host last reported that it lacks the tenant's key.

@@ -166,7 +166,7 @@ fn of_instance(state: &State, object: &Object, instance: &InstanceDetail) -> Opt
 }
 
 pub(crate) fn is_unmade(volume: &VolumeDetail) -> bool {
-    !volume.work.is_provisioned() || volume.work.observed().has_resumed()
+    !volume.work.is_provisioned() || volume.work.observed().has_resumed() || volume.encrypting
 }
 
 pub(crate) fn volumes_of<'a>(
@@ -199,7 +199,7 @@ fn of_volume(object: &Object, volume: &VolumeDetail, is_used: impl Fn() -> bool)
     if object.is_deleting() {
         return at(Step::RemovingVolume);
     }
-    if volume.realised_size_gb.is_some() {
+    if volume.realised_size_gb.is_some() && !volume.encrypting {
         return at(Step::GrowingVolume);
     }
     if volume.is_incomplete() && volume.work.is_provisioned() {

@@ -89,16 +89,24 @@ impl Tx {
         volume: &VolumeDetail,
         is_unused: bool,
     ) -> Result<(), Refusal> {
-        // The hosts of the image would get the key of this upload, which is also the volume's.
-        let has_volume_key =
-            volume.encrypted_upload.as_ref().is_some_and(|upload| upload.key_id == source.uid);
-        if self.state.core.version < ClusterVersion::WITH_ENCRYPTED_IMAGES || is_unused && has_volume_key {
+        if self.state.core.version < ClusterVersion::WITH_ENCRYPTED_IMAGES {
             return Err(Refusal::conflict(message!(
                 "image.source-encrypted",
                 "{} is encrypted, but images are not; to create an unencrypted image, copy a snapshot of it to a volume with an \
                  unencrypted SKU and create the image from that volume",
                 source.urn
             )));
+        }
+        if is_unused {
+            // An upload has a key of the operator's. Before images could be encrypted, that was the volume's own.
+            if volume.encrypted_upload.as_ref().is_some_and(|upload| upload.key_id == source.uid) {
+                return Err(Refusal::conflict(message!(
+                    "image.upload-too-old",
+                    "{} was uploaded before this installation could encrypt images; upload the file to a new volume",
+                    source.urn
+                )));
+            }
+            return Ok(());
         }
         if volume.customer_key.is_some() {
             return Err(Refusal::conflict(message!(
@@ -109,7 +117,7 @@ impl Tx {
             )));
         }
         let feature = AgentFeature::EncryptedImages;
-        if !is_unused && source.placement().is_some_and(|on| self.state.lacks(&on.host, feature)) {
+        if source.placement().is_some_and(|on| self.state.lacks(&on.host, feature)) {
             let why = message!(
                 "image.agent-too-old",
                 "{} is encrypted, and its host has an agent that is too old to copy it; an operator must first upgrade that agent to \

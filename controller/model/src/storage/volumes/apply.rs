@@ -154,7 +154,7 @@ impl Tx {
         let mut object = (*before).clone();
         let Detail::Volume(volume) = &mut object.detail else { return };
         let current = report.generation == volume.work.generation() || planted("generation-ignored");
-        if !current || self.end_verification(&before, report) {
+        if !current || self.end_verification(&before, report) || self.adopt_encryption(&before, report) {
             return;
         }
         let observed = self.observed_state(&volume.work, volume.work.generation(), report.failure.as_ref());
@@ -183,8 +183,8 @@ impl Tx {
                     pool.made = true;
                     volume.work.change(before.resource_version);
                 }
-                // The volume is a full copy, so the controllers and the host can delete the container.
-                if volume.encrypted_upload.take().is_some() {
+                // The volume is a full copy, so the controllers and the host can delete its source.
+                if volume.encrypted_upload.take().is_some() | std::mem::take(&mut volume.encrypting) {
                     volume.content = None;
                     volume.work.change(before.resource_version);
                 }

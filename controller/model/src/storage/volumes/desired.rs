@@ -41,6 +41,8 @@ pub struct DesiredVolume {
     pub from_backup: bool,
     /// Whether the data is encrypted.
     pub encrypted: bool,
+    /// Whether plain data must be replaced with an encrypted copy that has no base image.
+    pub encrypting: bool,
     /// Set if the tenant holds the key: the public key that identifies it, empty until the key is first supplied.
     pub customer_key: Option<String>,
     /// I/O limits.
@@ -110,6 +112,7 @@ impl State {
             copied_from: volume.copied_from,
             from_backup: volume.restored_from().is_some(),
             encrypted: volume.encrypted,
+            encrypting: volume.encrypting,
             customer_key: volume.customer_key.as_ref().map(|key| key.recipient.clone()),
             limits: self.volume_limits(object),
             // A pooled volume that its host lacked after a restore may be in use on another host.

@@ -1,5 +1,5 @@
 //! Volume encryption. A volume is encrypted if its storage SKU or its tenant required it at creation, or if it is a copy of an
-//! encrypted volume. Later changes to either have no effect.
+//! encrypted volume. Later changes to either have no effect; only its tenant can encrypt it later (`late_encryption.rs`).
 //!
 //! Keys are not in `State`. Controllers derive each volume's key from the root key and its uid, so a restored cluster also has the
 //! keys of volumes created after its backup. Alternatively the tenant holds the key and supplies it (`storage/volumes/unlock.rs`).
@@ -17,7 +17,7 @@ use crate::core::spec::Spec;
 use crate::core::state::{SHARED_TENANT, State};
 use crate::core::version::ClusterVersion;
 
-const LUKS: &str = "luks";
+pub(super) const LUKS: &str = "luks";
 const CUSTOMER_KEY: &str = "customer-key";
 
 impl Object {
@@ -48,14 +48,16 @@ impl State {
         tenants.any(|tenant| tenant.extensions.get(REQUIRE_ENCRYPTION).is_some_and(|value| value == "on"))
     }
 
-    /// Sets the encryption mode of a new volume from its SKU and its tenant, and from the boot volume that it replaces in a rebuild.
+    /// Sets the encryption mode of a new volume from its extension, its SKU and its tenant, and from the boot volume that it replaces in a rebuild.
     pub(crate) fn admit_encryption(&self, volume: &mut Object) {
         let mode = self
             .sku_extension(volume, ENCRYPTION)
             .filter(|_| self.core.version >= ClusterVersion::WITH_ENCRYPTION);
+        let is_requested = volume.extensions.get(ENCRYPTION).is_some_and(|value| value == LUKS);
         if let Detail::Volume(detail) = &mut volume.detail {
-            detail.encrypted =
-                matches!(mode, Some(LUKS | CUSTOMER_KEY)) || self.requires_encryption(&volume.urn);
+            detail.encrypted = matches!(mode, Some(LUKS | CUSTOMER_KEY))
+                || is_requested
+                || self.requires_encryption(&volume.urn);
             detail.customer_key = (mode == Some(CUSTOMER_KEY)).then(Box::default);
         }
         let is_copy = [COPIED_FROM, RESTORED_FROM].iter().any(|key| volume.extensions.contains_key(*key));

@@ -40,6 +40,11 @@ pub(crate) fn explain_volume(
         if let Some(upload) = explain_upload() {
             return explain_host_problem(state, &placement.host).or(Some(upload));
         }
+        if volume.encrypting {
+            let message = message!("volume.encrypting", "The volume is being encrypted.");
+            return explain_host_problem(state, &placement.host)
+                .or(Some(Explanation::shared("Encrypting", message)));
+        }
         let from = volume.realised_size_gb?;
         return explain_host_problem(state, &placement.host).or_else(|| {
             let message =

@@ -163,8 +163,8 @@ fn an_upload_becomes_an_image_only_if_that_reveals_no_other_key() {
     let mut world = World::with_active_instance();
     for (name, mode, has_own_key, expected) in [
         ("a", "luks", true, "None"),
-        ("b", "luks", false, "images are not"),
-        ("c", "customer-key", true, "only you hold"),
+        ("b", "luks", false, "to a new volume"),
+        ("c", "customer-key", true, "None"),
     ] {
         put_sku(&mut world, mode).unwrap();
         world.created(&volume(name), volume_spec(1));
@@ -179,6 +179,12 @@ fn an_upload_becomes_an_image_only_if_that_reveals_no_other_key() {
         let outcome = put_image(&mut world, name, name);
         assert!(outcome.contains(expected), "{outcome}");
     }
+    world.updated(&instance("vm"), instance_with("boot", data_volumes(&["c"])));
+    let key = crate::CustomerKey { recipient: "a".into(), secret: "s".into() };
+    let unlock = crate::UnlockCommand { urn: volume("c"), uid: world.get(&volume("c")).uid, key };
+    world.apply(Command::Unlock(Box::new(unlock))).unwrap();
+    world.report("h1");
+    assert!(put_image(&mut world, "used", "c").contains("only you hold"));
 }
 
 #[test]
