@@ -124,6 +124,7 @@ fn init(arguments: &InitArgs) -> anyhow::Result<()> {
             unencrypted_tunnels: arguments.unencrypted_tunnels,
             ..NetworkPolicy::initial(false)
         }),
+        encrypts_volumes: !arguments.unencrypted_volumes,
     };
     let options = ProtectionOptions { key_service: arguments.key_service.clone(), no_tpm: false };
     let dir = ClusterDir::new(&arguments.dir).protected_by(setup::tested_protection(&options, false)?);

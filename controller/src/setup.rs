@@ -198,6 +198,7 @@ fn create_cluster(arguments: &SetupArgs) -> anyhow::Result<()> {
         region: region.clone(),
         zones: zones.clone(),
         network_policy: Some(rempart_api::fleet_network::NetworkPolicy::initial(!arguments.no_host_uplink)),
+        encrypts_volumes: true,
     };
     let dir = ClusterDir::new(CLUSTER_DIR).protected_by(protection);
     dir.init(&cluster, 1, FIRST_CERTIFICATE_LIFETIME)?;

@@ -135,7 +135,7 @@ pub(crate) async fn bring_up(
         layout.init_with(&[])?;
     } else {
         screen.done("This server has no WireGuard, so the demo's tunnels are not encrypted.");
-        layout.init()?;
+        layout.init_with(&["--unencrypted-tunnels"])?;
     }
     internet::prepare(dir)?;
     // libvirt takes seconds to probe QEMU's capabilities, so start the hypervisors in parallel with the controllers.

@@ -33,7 +33,7 @@ const FORWARDER_READY: &str = "forwarding the controllers' internal ports";
 
 const SKU: &str = "\
 metadata: { kind: storage-sku, tenant: public, name: ceph }
-extensions: { rempart.storage/pool: ceph, rempart.catalogue/default: \"true\" }
+extensions: { rempart.storage/pool: ceph, rempart.storage/encryption: luks, rempart.catalogue/default: \"true\" }
 spec: { iops: 5000, minVolumeSize: 1, type: remote-durable }
 ";
 

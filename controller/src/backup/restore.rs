@@ -199,6 +199,7 @@ pub fn verify(
         zones: contents.header.zones.clone(),
         // The restored state has the policy.
         network_policy: None,
+        encrypts_volumes: false,
     };
     let recovered = recover(cluster, &contents.keys, &source.root_key()?)?;
     let is_expected = source.expected_header().is_none_or(|header| *header == contents.header);

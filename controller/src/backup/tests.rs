@@ -30,6 +30,7 @@ fn fixture() -> Fixture {
         region: "local".into(),
         zones: vec!["a".into()],
         network_policy: None,
+        encrypts_volumes: false,
     };
     let keys = ClusterDir::new(dir.path().join("old"));
     keys.init(&cluster, 1, Duration::from_secs(60)).unwrap();

@@ -26,6 +26,9 @@ pub struct InitArgs {
     /// Do not encrypt guests' packets between hosts. `rempart net policy` changes this later.
     #[arg(long)]
     pub unencrypted_tunnels: bool,
+    /// Do not encrypt the volumes of the first storage SKUs. `rempart edit storage-sku` changes this later.
+    #[arg(long)]
+    pub unencrypted_volumes: bool,
     /// TOML file that describes a key service to wrap the root key with; see operating/root-key.md.
     #[arg(long, value_name = "FILE")]
     pub key_service: Option<PathBuf>,

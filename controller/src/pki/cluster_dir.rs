@@ -60,6 +60,9 @@ pub struct ClusterIdentity {
     /// The network policy that the installation starts with. Those created before release 0.4.0 have none.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub network_policy: Option<rempart_api::fleet_network::NetworkPolicy>,
+    /// Whether the first storage SKUs encrypt their volumes.
+    #[serde(default)]
+    pub encrypts_volumes: bool,
 }
 
 /// The material shared by all controllers. Everything but `cluster` and `ca_certificate` is secret.

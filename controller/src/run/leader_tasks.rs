@@ -78,6 +78,7 @@ fn reconcilers(settings: &RunArgs, core: &Core, services: &Services) -> impl Fut
         region: cluster.region.clone(),
         zones: cluster.zones.clone(),
         network_policy: cluster.network_policy,
+        encrypts_volumes: cluster.encrypts_volumes,
     };
     let sole_copies = SoleCopies {
         node: core.node.clone(),

@@ -111,6 +111,7 @@ fn limits() -> Limits {
 fn founding() -> FoundingSettings {
     FoundingSettings {
         network_policy: None,
+        encrypts_volumes: false,
         cluster_id: Uuid::from_u128(1),
         region: "eu-1".to_owned(),
         zones: vec!["a".to_owned()],

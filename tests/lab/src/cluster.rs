@@ -85,12 +85,17 @@ impl Layout {
     }
 
     /// Creates the cluster's identity unless it exists. Its tunnels are not encrypted, because not every kernel has WireGuard.
+    /// Neither are the volumes of its first SKUs, so that tests can inspect them.
     ///
     /// # Errors
     /// If `init` fails.
     pub fn init(&self) -> anyhow::Result<()> {
         // An earlier release knows no encryption.
-        self.init_with(if self.program.is_none() { &["--unencrypted-tunnels"] } else { &[] })
+        self.init_with(if self.program.is_none() {
+            &["--unencrypted-tunnels", "--unencrypted-volumes"]
+        } else {
+            &[]
+        })
     }
 
     /// Like [`Layout::init`], with only these further options.

@@ -91,6 +91,10 @@ async fn install_guide_works_on_three_fresh_servers() {
     let again = first.run("rempart-controller setup", "");
     assert!(again.contains("rempart-join-1.") && !again.contains(&token), "{again}");
 
+    // A stolen disk has no token, and no volume in clear text.
+    first.run("! grep -r eyJ /root/.config/rempart && findmnt -T /run/rempart-controller | grep tmpfs", "");
+    first.run("rempart list volumes -o json | grep '\"encrypted\": true'", "");
+
     // The containers share a kernel that may lack WireGuard. The hosts must then say so, and be able to opt out.
     let wait = |condition: &str| {
         first.run(

@@ -3,7 +3,7 @@
 
 use rempart_api::compute::InstanceSkuSpec;
 use rempart_api::network::NetworkSkuSpec;
-use rempart_api::storage::{StorageClass, StorageSkuSpec};
+use rempart_api::storage::{ENCRYPTION, StorageClass, StorageSkuSpec};
 use rempart_api::tenancy::{Quota, TenantSpec};
 use rempart_api::{Kind, StringMap, Urn};
 use rempart_model::{ClusterVersion, Command, PutCommand, SHARED_TENANT, Spec};
@@ -25,6 +25,8 @@ pub struct FoundingSettings {
     pub zones: Vec<String>,
     /// The first network policy.
     pub network_policy: Option<rempart_api::fleet_network::NetworkPolicy>,
+    /// Whether the first storage SKUs encrypt their volumes.
+    pub encrypts_volumes: bool,
 }
 
 /// Founds the cluster if it is not, then waits for ever. Its version is the newest that all controllers allow, at most `limit`.
@@ -69,7 +71,10 @@ async fn found_cluster(
             cluster_id: founding.cluster_id,
             region: founding.region.clone(),
             zones: founding.zones.clone(),
-            catalogue: catalogue(),
+            // At an earlier version, an encrypted volume could not become an image.
+            catalogue: catalogue(
+                founding.encrypts_volumes && version >= ClusterVersion::WITH_ENCRYPTED_IMAGES,
+            ),
             // The last release cannot read this field. Without it, the cluster begins at the first version and is then upgraded.
             version: Some(version).filter(|version| *version >= ClusterVersion::WITH_VERSIONED_FOUNDING),
         };
@@ -86,7 +91,7 @@ fn unavailable(error: impl std::fmt::Display) -> tonic::Status {
 }
 
 /// A first catalogue, in the shared tenant.
-fn catalogue() -> Vec<PutCommand> {
+fn catalogue(encrypts_volumes: bool) -> Vec<PutCommand> {
     let put = |urn, labels, spec| PutCommand {
         urn,
         if_unmodified_since: None,
@@ -128,7 +133,11 @@ fn catalogue() -> Vec<PutCommand> {
     for (name, tier, iops) in [("seca.le500", "LE500", 500), ("seca.le5k", "LE5K", 5000)] {
         let spec = StorageSkuSpec { iops, min_volume_size: 1, class: StorageClass::LocalEphemeral };
         let urn = Urn::in_tenant(Kind::StorageSku, SHARED_TENANT, name);
-        entries.push(put(urn, labels(tier, &[]), spec.into()));
+        let mut sku = put(urn, labels(tier, &[]), spec.into());
+        if encrypts_volumes {
+            sku.extensions.insert(ENCRYPTION.to_owned(), "luks".to_owned());
+        }
+        entries.push(sku);
     }
     for (name, tier, bandwidth, packets) in [
         ("seca.n1k", "N1K", 1000, 10_000),

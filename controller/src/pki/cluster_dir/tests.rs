@@ -11,6 +11,7 @@ fn cluster() -> ClusterIdentity {
         region: "local".into(),
         zones: vec!["a".into()],
         network_policy: None,
+        encrypts_volumes: false,
     }
 }
 
