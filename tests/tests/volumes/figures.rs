@@ -195,6 +195,50 @@ async fn many(lab: &Lab) {
     create_and_wait(lab, &instance("off"), with_volumes(lab, &[])).await;
 }
 
+/// Returns the seconds until a new instance of `sku` has booted, and those in which its guest writes and reads 256 MiB.
+async fn boot_write_and_read(lab: &Lab, sku: &str) -> [f64; 3] {
+    let spec = json!({ "sizeGB": 1, "skuRef": sku, "sourceImageRef": "tenants/public/images/tiny" });
+    let boot = seconds(async {
+        create_and_wait(lab, &volume("vm"), json!({ "spec": spec })).await;
+        create_and_wait(lab, &instance("vm"), lab.instance_body("vm", json!({}))).await;
+        lab.alice.act(&instance("vm"), "start").await.expect("accepted");
+        booted(lab, "vm", 1).await
+    })
+    .await;
+    let (guest, disk) = (booted(lab, "vm", 1).await, volume_uid(lab, "vm").await);
+    lab.wait_for_console(&guest, "-----END SSH HOST KEY KEYS-----").await;
+    let mut shell = Shell::open(lab, &guest);
+    let write = "dd if=/dev/zero of=$d bs=8M seek=64 count=32 oflag=direct conv=fsync 2>&1";
+    let write = seconds(shell.run(&disk, write, "32+0 records out")).await;
+    let read = "dd if=$d of=/dev/null bs=8M skip=64 count=32 iflag=direct 2>&1";
+    let read = seconds(shell.run(&disk, read, "32+0 records out")).await;
+    drop(shell);
+    delete(lab, &instance("vm")).await;
+    delete(lab, &volume("vm")).await;
+    [boot, write, read]
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "figures, not a test: make bench"]
+async fn encrypted_volumes_compared_with_plain_ones() {
+    let lab = Lab::open(1).await;
+    create_sku(&lab.operator, "file", &[]).await;
+    create_sku(&lab.operator, "safe-file", &[("encryption", "luks")]).await;
+    let _ceph = super::ceph::CephStorage::start(&lab).await;
+    // This volume keeps the image on the host and in Ceph.
+    lab.wait_until_active(&lab.create("off", json!({})).await).await;
+    for (storage, encrypted, plain) in [("files", "safe-file", "file"), ("Ceph", "zz-safe", "le500")] {
+        let mut runs = Vec::new();
+        for _ in 0..3 {
+            runs.push((boot_write_and_read(&lab, encrypted).await, boot_write_and_read(&lab, plain).await));
+        }
+        for (index, work) in ["boot", "write", "read"].into_iter().enumerate() {
+            let pairs = runs.iter().map(|(encrypted, plain)| (encrypted[index], plain[index]));
+            print_median(&format!("{work}, encrypted, in {storage}"), "plain", pairs.collect());
+        }
+    }
+}
+
 /// `qemu-img convert` flushes its output here, as an import must.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "figures, not a test: make bench"]
