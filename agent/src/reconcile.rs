@@ -13,8 +13,7 @@
 //!
 //! Invariants: at most one step runs per object, volume or image; a failing step is never retried in a tight loop.
 
-use crate::desired::Digest;
-use crate::desired::{Object, Presence};
+use crate::desired::{Digest, Object, Presence};
 use crate::execute::{ActionError, Executor};
 use crate::ledger::LedgerSnapshot;
 use crate::ledger::power::PowerStep;
@@ -325,7 +324,7 @@ impl Reconciler {
         for file in unneeded {
             let digest = file.file_stem().and_then(|stem| Digest::parse(stem.to_str()?));
             let executor = self.executor.clone();
-            // An encrypted CD has a key. The hypervisor forgets it at its own end at the latest.
+            // The image may be an encrypted CD. If this fails, libvirt keeps its key in memory until it restarts.
             tokio::task::spawn_blocking(move || digest.map(|digest| executor.forget_key(digest.key_id())));
             match self.executor.host.images.remove(&file) {
                 Ok(()) => tracing::info!(file = %file.display(), "removed an image that no volume needs"),

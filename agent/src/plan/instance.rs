@@ -250,7 +250,7 @@ fn power_actions(input: PlanInput<'_>, record: &InstanceRecord, moves: Vec<Power
                     record.instance.hardware.as_ref().is_some_and(|hardware| hardware.emulated_devices);
                 let boot = record.instance.volumes().next();
                 actions.extend(boot.filter(|boot| is_sata && is_encrypted(boot)).map(Action::GiveKey));
-                // Neither is a disk that librbd encrypts.
+                // The same holds for a disk that librbd encrypts.
                 let uses_librbd = |volume: &Uuid| {
                     input.world.in_ceph.get(volume).is_some_and(|access| access.is_encrypted_by_librbd)
                 };
