@@ -147,8 +147,11 @@ pub fn tpm_keys(message: &wire::Desired) -> impl Iterator<Item = (Uuid, VolumeKe
 }
 
 fn own_and_incoming_volumes(message: &wire::Desired) -> impl Iterator<Item = &wire::Volume> {
-    let migrations = message.migrations.iter().flat_map(|list| &list.migrations);
-    message.volumes.iter().chain(migrations.flat_map(|migration| &migration.volumes))
+    message.volumes.iter().chain(migrations(message).flat_map(|migration| &migration.volumes))
+}
+
+fn migrations(message: &wire::Desired) -> impl Iterator<Item = &wire::Migration> {
+    message.migrations.iter().flat_map(|list| &list.migrations)
 }
 
 /// Returns the keys of the encrypted uploads that the volumes in a message start from.
@@ -164,7 +167,8 @@ pub fn cd_keys(message: &wire::Desired) -> impl Iterator<Item = (Uuid, VolumeKey
     let key = |drive: &wire::CdDrive| {
         Some((Digest::parse(&drive.image.as_ref()?.sha256)?.key_id(), VolumeKey::new(&drive.key)?))
     };
-    let hardware = message.instances.iter().filter_map(|instance| instance.hardware.as_ref());
+    let incoming = migrations(message).flat_map(|migration| &migration.instances);
+    let hardware = message.instances.iter().chain(incoming).filter_map(|instance| instance.hardware.as_ref());
     hardware.flat_map(|hardware| &hardware.cd_drives).filter_map(key)
 }
 
