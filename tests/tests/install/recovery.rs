@@ -64,6 +64,7 @@ async fn purge_keeps_the_cluster_and_the_kit_recovers_it_on_another_server() {
     assert!(
         settings.contains("invitations-per-tenant = \"77\"") && settings.contains("https://cloud.invalid")
     );
-    new.run("ls /var/lib/rempart/controller/blobs/*.qcow2 && rempart cluster backup", "");
+    // The image is encrypted, so its file is a raw LUKS container.
+    new.run("ls /var/lib/rempart/controller/blobs/*.raw && rempart cluster backup", "");
     wait_for(new, "rempart hosts | grep \"server-2.*ready\"");
 }
