@@ -141,10 +141,8 @@ impl VolumeDriver for FileVolume {
         let source = ToolImage::qcow2(VolumePath { path: &self.file, key: old.encrypted.then_some(key) });
         let copy = self.replacement_file();
         volume::delete(&copy)?;
-        volume::write_new(&copy, |unfinished| {
-            volume::format(self.at(unfinished), old.virtual_size_bytes, None)?;
-            volume::convert(&source, &ToolImage::qcow2(self.at(unfinished)), &["--target-is-zero".as_ref()])
-        })?;
+        let size_bytes = old.virtual_size_bytes;
+        Self::new(copy.clone(), self.key.clone()).copy(&source, size_bytes, None, size_bytes)?;
         // The journal describes the bitmaps of the old file.
         volume::delete(&change_journal_file(&self.own))?;
         fs::rename(&copy, &self.file).map_err(&at)?;

@@ -25,8 +25,8 @@ pub(super) fn is_used(link: &LibvirtLink, guest: Uuid, volume: Uuid) -> Result<b
 
 /// Grows `disk` to `size_bytes`, unless it has that size already.
 ///
-/// Ceph 16 counts the LUKS header in the requested size, and Ceph 18 does not. The first would therefore cut off the end of a disk
-/// that is asked for the size which it has already.
+/// Ceph 16 counts the LUKS header in the requested size, and Ceph 18 does not. On Ceph 16, a resize to the current size would
+/// therefore truncate the disk.
 pub(super) fn grow(domain: &Domain, disk: &str, size_bytes: u64) -> Result<(), Error> {
     let missing_bytes =
         || Ok::<_, Error>(size_bytes.saturating_sub(domain.get_block_info(disk, 0)?.capacity));

@@ -19,7 +19,7 @@ const PIECE_BYTES: usize = 16 << 20;
 
 impl RbdVolume {
     pub(super) fn extend_with_zeroes(&self, size_bytes: u64) -> Result<(), DiskError> {
-        let old_bytes = self.reload()?.ok_or_else(DiskError::key_mismatch)?.virtual_size_bytes;
+        let old_bytes = self.reload()?.ok_or_else(|| self.image().missing())?.virtual_size_bytes;
         self.set_number(GROWING_FROM, Some(old_bytes))?;
         self.image().resize(size_bytes + RbdFormat::Librbd.header_bytes(), Shrinking::Refused)?;
         self.fill_from(old_bytes)

@@ -37,6 +37,11 @@ impl RbdImage<'_> {
         self.pool.image(&self.name)
     }
 
+    /// Returns the error for an operation that needs the image, which does not exist.
+    pub(super) fn missing(&self) -> DiskError {
+        DiskError::Tool { verb: "open", cause: format!("image {} does not exist", self.name) }
+    }
+
     /// Lists the snapshots, oldest first.
     pub(super) fn snapshots(&self) -> Result<Vec<ImageSnapshot>, CephError> {
         self.pool.snapshots(&self.name)

@@ -31,9 +31,7 @@ pub(super) enum RbdFormat {
 impl RbdFormat {
     /// Reads the format of an image.
     pub(super) fn of(image: &RbdImage<'_>) -> Result<Self, DiskError> {
-        let missing =
-            || DiskError::Tool { verb: "open", cause: format!("image {} does not exist", image.name) };
-        Self::recorded(image, &image.info()?.ok_or_else(missing)?)
+        Self::recorded(image, &image.info()?.ok_or_else(|| image.missing())?)
     }
 
     /// Does the same for an image that the caller has looked up.

@@ -40,8 +40,8 @@ impl RbdVolume {
 
     pub(super) fn replace_with_encrypted_copy(&self) -> Result<(), DiskError> {
         self.check_writable()?;
-        let info = self.find_image()?.ok_or_else(DiskError::key_mismatch)?;
         let (image, copy) = (self.image(), self.unfinished_image());
+        let info = self.find_image()?.ok_or_else(|| image.missing())?;
         if RbdFormat::recorded(&image, &info)? == RbdFormat::Plain {
             self.key.as_ref().ok_or_else(DiskError::key_mismatch)?;
             self.check_unshared()?;
