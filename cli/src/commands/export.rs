@@ -307,7 +307,10 @@ impl Exporter<'_> {
 
     /// Marks the SKU of an encrypted volume as encrypting. The SKU itself may have been changed or deleted since.
     fn record_encryption(&mut self, volume: &Urn, view: &ResourceView) {
-        let Some(status) = view.status.as_ref().filter(|status| status["encrypted"] == true) else { return };
+        let Some(status) = &view.status else { return };
+        if status["encrypted"] != true && status["encrypting"] != true {
+            return;
+        }
         let Some(sku) = referred(&view.spec["skuRef"], Kind::StorageSku, volume) else { return };
         let known = self.manifest.storage_skus.keys().find(|name| is_same_sku(name, sku.name()));
         let name = known.cloned().unwrap_or_else(|| sku.name().to_owned());

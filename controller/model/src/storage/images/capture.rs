@@ -50,6 +50,14 @@ impl Tx {
         let is_unused =
             volume_detail.work.placement().is_none() || !volume_detail.work.is_provisioned() && !is_brought;
         if is_unused && volume_detail.encrypted_upload.is_none() {
+            if volume_detail.encrypting && volume_detail.content.is_some() {
+                return Err(Refusal::conflict(message!(
+                    "image.source-encrypting",
+                    "{} is not encrypted until an instance first uses it, so its image would be in clear text; attach it to an \
+                     instance first, or cancel its encryption",
+                    source.urn
+                )));
+            }
             detail.content.clone_from(&volume_detail.content);
             return Ok(());
         }

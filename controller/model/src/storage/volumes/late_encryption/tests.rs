@@ -90,6 +90,21 @@ fn host_decides_whether_a_cancellation_came_in_time() {
 }
 
 #[test]
+fn unused_volume_gives_no_plain_image_while_its_encryption_is_pending() {
+    let mut world = stopped(7);
+    let mut spec = world.get(&volume("vm-boot")).spec.to_json();
+    spec["sizeGB"] = json!(20);
+    world.created(&volume("unused"), spec);
+    assert_eq!(set(&mut world, "unused", "luks"), "None");
+    let image = rempart_api::Urn::in_tenant(Kind::Image, "t1", "copy");
+    let spec = json!({ "blockStorageRef": volume("unused"), "cpuArchitecture": "amd64" });
+    let refusal = format!("{:?}", world.put(&image, spec.clone()));
+    assert!(refusal.contains("would be in clear text"), "{refusal}");
+    assert_eq!(set(&mut world, "unused", "none"), "None");
+    world.created(&image, spec);
+}
+
+#[test]
 fn migration_rules_out_an_encryption() {
     let mut world = stopped(7);
     world.join("h2", "a", migrating_host());
