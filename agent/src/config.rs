@@ -13,7 +13,7 @@ mod migration;
 mod network;
 
 pub use migration::{DEFAULT_PORT as MIGRATION_PORT, MigrationSettings};
-pub use network::{NetworkSettings, namespace_prefix};
+pub use network::{NetworkSettings, namespace_prefix, runtime_dir};
 
 /// Location of the agent's configuration file.
 pub const PROGRAM: Program = Program { subcommand: None, default_file: "/etc/rempart/agent.toml" };

@@ -340,6 +340,12 @@ pub struct Instance {
     /// Whether to keep the stored seed and ignore `seed`.
     #[serde(skip)]
     pub keep_seed: bool,
+    /// Whether the guest's user data, password and serial log are stored encrypted, as its boot volume is.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_encrypted: bool,
+    /// The key for that, until the ledger has sealed the seed with it.
+    #[serde(skip)]
+    pub key: Option<crate::keys::VolumeKey>,
     /// The encoded UEFI variable store that the guest starts with; empty for the firmware's default.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub uefi_variables: String,

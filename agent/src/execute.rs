@@ -191,11 +191,18 @@ impl Executor {
             }
             Action::DropCapture { volume, image } => self.disks.drop_capture(*volume, *image)?,
             Action::CreateRunDir(uid) => self.disks.create_run_dir(*uid)?,
-            Action::WriteSeed(uid, shared) => self.disks.write_seed(*uid, shared.seed())?,
+            Action::WriteSeed(uid, shared) => {
+                self.prepare_serial_log(*uid)?;
+                self.disks.write_seed(*uid, shared.seed())?;
+            }
             Action::MarkFirstBoot { instance, volume } => {
+                self.prepare_serial_log(*instance)?;
                 self.disks.mark_first_boot(*instance, &format!("volume {volume}"))
             }
-            Action::MarkRescue(uid, is_rescue) => self.disks.mark_rescue(*uid, *is_rescue)?,
+            Action::MarkRescue(uid, is_rescue) => {
+                self.prepare_serial_log(*uid)?;
+                self.disks.mark_rescue(*uid, *is_rescue)?;
+            }
             Action::Define(guest) => {
                 self.check_in_tpm(guest.uuid, guest.disks.first().map(|disk| disk.volume))?;
                 self.seed_uefi_variables(guest.uuid)?;
@@ -262,7 +269,10 @@ impl Executor {
                 self.hypervisor.undefine(*uid)?;
             }
             Action::RemoveSeed(uid) => self.disks.remove_seed(*uid)?,
-            Action::RemoveRunDir(uid) => self.disks.remove_run_dir(*uid)?,
+            Action::RemoveRunDir(uid) => {
+                self.forget_key(*uid)?;
+                self.disks.remove_run_dir(*uid)?;
+            }
         }
         Ok(())
     }
@@ -280,8 +290,14 @@ impl Executor {
 
     fn prepare_to_start(&self, guest: Uuid) -> Result<(), ActionError> {
         self.volumes_of(guest).into_iter().try_for_each(|volume| self.prepare_to_open(volume))?;
-        self.give_cd_keys(guest)?;
+        self.give_guest_keys(guest)?;
+        self.prepare_serial_log(guest)?;
         self.check_out_tpm(guest)
+    }
+
+    fn prepare_serial_log(&self, guest: Uuid) -> Result<(), DiskError> {
+        let record = self.ledger.lock().snapshot().instances.get(&guest).cloned();
+        self.disks.prepare_serial_log(guest, record.is_some_and(|record| record.instance.is_encrypted))
     }
 
     fn networks(&self) -> Result<&Networks, NetworkError> {

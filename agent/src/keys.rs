@@ -1,4 +1,4 @@
-//! Keys of encrypted volumes.
+//! Keys of encrypted volumes, CDs and guests, by their uids.
 //!
 //! The leader sends them with the desired state at the start of each session; customer-managed keys arrive when the tenant supplies
 //! them. Keys are held only in memory, so a restarted agent has none.
@@ -7,9 +7,12 @@
 //! saved state: it protects the storage pool's copies, and is stored beside this host's own one if that is not encrypted (`disk::tpm`).
 
 use crate::memory_file::MemoryFile;
+use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
+use aws_lc_rs::error::Unspecified;
 use parking_lot::Mutex;
 use rempart_backup_repository::key::Identity;
 use rempart_proto::agent::v1::GivenKey;
+use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
@@ -43,6 +46,24 @@ impl VolumeKey {
     /// Returns the key as text, for the hypervisor.
     pub fn text(&self) -> &str {
         &self.0
+    }
+
+    /// Returns a random nonce, followed by `content` under AES-256-GCM with `format` as associated data.
+    pub fn seal(&self, format: &str, mut content: Vec<u8>) -> io::Result<Vec<u8>> {
+        let nonce =
+            self.cipher().and_then(|key| key.seal_in_place_append_tag(Aad::from(format), &mut content));
+        Ok([&nonce.map_err(io::Error::other)?.as_ref()[..], &content].concat())
+    }
+
+    /// Decrypts a result of [`VolumeKey::seal`]; `None` if it is damaged, or has another key or format.
+    pub fn open(&self, format: &str, mut sealed: Vec<u8>) -> Option<Vec<u8>> {
+        let (nonce, body) = sealed.split_at_mut_checked(NONCE_LEN)?;
+        let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
+        Some(self.cipher().ok()?.open_in_place(nonce, Aad::from(format), body).ok()?.to_vec())
+    }
+
+    fn cipher(&self) -> Result<RandomizedNonceKey, Unspecified> {
+        RandomizedNonceKey::new(&AES_256_GCM, &Sha256::digest(self.text()))
     }
 
     /// Exposes the key to a child process through an in-memory file.

@@ -22,6 +22,7 @@
 //!   quarantine/<uid>/             0700  orphans quarantined on an operator's order (see `orphans`)
 //!   backup.sock                         the volume that is being backed up, for this agent to read
 //!   guests/<uid>/                 0711  serial.log, serial.sock, nvram: made by the hypervisor
+//!   serial-logs/<uid>/                  a link to the logs of encrypted guests, in memory (see `serial_log::encrypted`)
 //!   guests/<uid>/tpm-lease.json         the volume that the guest's TPM belongs to (see `disk::tpm`)
 //! ```
 //!
@@ -51,6 +52,8 @@ pub struct DataDir {
     root: PathBuf,
     /// The directory in which libvirt runs swtpm. AppArmor allows it no other, so it is outside the data directory.
     swtpm: PathBuf,
+    /// The directory to which [`DataDir::serial_logs_dir`] leads.
+    memory: PathBuf,
 }
 
 /// Proof that this process owns the data directory; the lock is released on drop.
@@ -97,13 +100,19 @@ impl DataDir {
     /// Creates the handle without touching the directory. `root` should be absolute: QEMU has another working directory.
     pub fn new(root: impl Into<PathBuf>) -> Self {
         let root = root.into();
-        Self { swtpm: root.join("swtpm"), root }
+        Self { swtpm: root.join("swtpm"), memory: root.join("memory"), root }
     }
 
     /// Sets the directory in which libvirt keeps the state of TPMs.
     #[must_use]
     pub fn with_swtpm_dir(self, swtpm: PathBuf) -> Self {
         Self { swtpm, ..self }
+    }
+
+    /// Sets the directory in memory for the serial logs of encrypted guests.
+    #[must_use]
+    pub fn with_memory_dir(self, memory: PathBuf) -> Self {
+        Self { memory, ..self }
     }
 
     /// Creates missing directories, checks the path length, and takes the lock.
@@ -126,6 +135,13 @@ impl DataDir {
             (self.guests_dir(), 0o711),
         ] {
             create_directory(&directory, mode)?;
+        }
+        // Guests' definitions name the link, so that a migration relocates it like any other path.
+        let link = self.serial_logs_dir();
+        if !fs::read_link(&link).is_ok_and(|target| target == self.memory) {
+            let linked =
+                durable::remove(&link).and_then(|()| std::os::unix::fs::symlink(&self.memory, &link));
+            linked.map_err(|cause| LayoutError::Io { path: link, cause })?;
         }
         Ok(lock)
     }
@@ -258,6 +274,21 @@ impl DataDir {
     /// Returns the parent of all guests' run directories.
     pub fn guests_dir(&self) -> PathBuf {
         self.root.join("guests")
+    }
+
+    /// Returns the parent of the directories with the serial logs of encrypted guests.
+    pub fn serial_logs_dir(&self) -> PathBuf {
+        self.root.join("serial-logs")
+    }
+
+    /// Returns the directory with the serial log of an encrypted guest.
+    pub fn serial_log_in_memory(&self, instance: Uuid) -> PathBuf {
+        self.serial_logs_dir().join(instance.hyphenated().to_string())
+    }
+
+    /// Creates that directory, which only root can read.
+    pub fn create_serial_log_in_memory(&self, instance: Uuid) -> Result<(), LayoutError> {
+        create_directory(&self.memory.join(instance.hyphenated().to_string()), 0o700)
     }
 
     /// Returns the marker file that exists while a guest's file systems may be frozen.

@@ -142,7 +142,8 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         None => None,
     };
     let data_dir = std::path::absolute(&arguments.data_dir)?;
-    let data = DataDir::new(data_dir).with_swtpm_dir(arguments.libvirt_swtpm_dir);
+    let memory_dir = rempart_agent::config::runtime_dir(&data_dir).join("serial-logs");
+    let data = DataDir::new(data_dir).with_swtpm_dir(arguments.libvirt_swtpm_dir).with_memory_dir(memory_dir);
     let _lock = data.prepare()?;
     let image_dir = std::path::absolute(arguments.image_dir.unwrap_or_else(|| data.images_dir()))?;
     std::fs::create_dir_all(&image_dir).with_context(|| format!("{}", image_dir.display()))?;
@@ -299,7 +300,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         ledger: ledger.clone(),
         gpus,
     };
-    tokio::spawn(consoles.clone().rotate_logs(arguments.serial_log_max_bytes, stop.clone()));
+    tokio::spawn(consoles.clone().maintain_logs(arguments.serial_log_max_bytes, stop.clone()));
     let introduction = Arc::new(introduction);
     if let Some(networks) = &networks {
         tokio::spawn(networks.clone().run(stop.clone()));

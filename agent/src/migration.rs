@@ -175,7 +175,7 @@ impl Migrations {
                         executor.hypervisor.power_off(uid)?;
                         executor.hypervisor.undefine(uid)?;
                         executor.disks.remove_seed(uid)?;
-                        executor.disks.remove_run_dir(uid)?;
+                        executor.run(&crate::plan::Action::RemoveRunDir(uid))?;
                         self.context.libvirt.remove_logged_keys(uid)?;
                     }
                     // The volume may have been linked here again meanwhile, so no deletion may follow a link.

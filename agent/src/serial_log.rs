@@ -14,6 +14,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
+pub(crate) mod encrypted;
 #[cfg(test)]
 mod tests;
 
@@ -22,21 +23,36 @@ const KEEP_DIVISOR: u64 = 4;
 /// Maximum size of one read, in bytes.
 pub(crate) const MAX_TAIL_BYTES: usize = 1 << 20;
 
-pub(crate) fn current(run_dir: &Path) -> PathBuf {
-    run_dir.join("serial.log")
+/// Returns the directory with the log of an instance.
+pub(crate) fn directory(data: &DataDir, instance: Uuid) -> PathBuf {
+    if encrypted::saved_copy(data, instance).exists() {
+        data.serial_log_in_memory(instance)
+    } else {
+        data.run_dir(instance)
+    }
+}
+
+/// Returns the uids that name the entries of a directory.
+fn instances_in(directory: &Path) -> impl Iterator<Item = Uuid> + use<> {
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.filter_map(|entry| Uuid::parse_str(entry.file_name().to_str()?).ok())
+}
+
+pub(crate) fn current(directory: &Path) -> PathBuf {
+    directory.join("serial.log")
 }
 
 /// Returns the path of the rotated log; virtlogd uses the same numbering.
-pub(crate) fn previous(run_dir: &Path) -> PathBuf {
-    run_dir.join("serial.log.0")
+pub(crate) fn previous(directory: &Path) -> PathBuf {
+    directory.join("serial.log.0")
 }
 
 /// Returns the last `bytes` of the log, at most [`MAX_TAIL_BYTES`]; empty if the guest never ran. Blocks.
-pub(crate) fn tail(run_dir: &Path, bytes: usize) -> io::Result<Vec<u8>> {
+pub(crate) fn tail(directory: &Path, bytes: usize) -> io::Result<Vec<u8>> {
     let wanted = bytes.min(MAX_TAIL_BYTES);
-    let mut newest = end_of(&current(run_dir), wanted)?;
+    let mut newest = end_of(&current(directory), wanted)?;
     if newest.len() < wanted {
-        let mut all = end_of(&previous(run_dir), wanted - newest.len())?;
+        let mut all = end_of(&previous(directory), wanted - newest.len())?;
         all.append(&mut newest);
         return Ok(all);
     }
@@ -67,26 +83,26 @@ pub(crate) fn open(path: &Path, write: bool) -> io::Result<File> {
 
 /// Appends a line that marks the guest's next boot as a first boot again, `with` a new instance-id or boot volume. `rempart ssh`
 /// treats host keys above this line as outdated. The guest must be off, so that there is no other writer. Blocks.
-pub(crate) fn mark_first_boot(run_dir: &Path, description: &str) -> io::Result<()> {
-    append(run_dir, format!("\r\nrempart: first boot with {description}\r\n").as_bytes())
+pub(crate) fn mark_first_boot(directory: &Path, description: &str) -> io::Result<()> {
+    append(directory, format!("\r\nrempart: first boot with {description}\r\n").as_bytes())
 }
 
 /// Appends a line that begins or ends the output of a rescue system, whose host keys are not the guest's own. The guest must be off.
 /// Blocks.
-pub(crate) fn mark_rescue(run_dir: &Path, begins: bool) -> io::Result<()> {
+pub(crate) fn mark_rescue(directory: &Path, begins: bool) -> io::Result<()> {
     let event = if begins { "begins" } else { "ends" };
-    append(run_dir, format!("\r\nrempart: rescue mode {event}\r\n").as_bytes())
+    append(directory, format!("\r\nrempart: rescue mode {event}\r\n").as_bytes())
 }
 
 /// Returns the output from `offset` on, at most [`MAX_TAIL_BYTES`] of its end. Blocks.
-pub(crate) fn since(run_dir: &Path, offset: u64) -> io::Result<Vec<u8>> {
-    let new_bytes = current(run_dir).symlink_metadata()?.len().saturating_sub(offset);
-    tail(run_dir, usize::try_from(new_bytes).unwrap_or(usize::MAX))
+pub(crate) fn since(directory: &Path, offset: u64) -> io::Result<Vec<u8>> {
+    let new_bytes = current(directory).symlink_metadata()?.len().saturating_sub(offset);
+    tail(directory, usize::try_from(new_bytes).unwrap_or(usize::MAX))
 }
 
 /// Appends to the log of a guest that is off or paused, if it has one. Blocks.
-pub(crate) fn append(run_dir: &Path, output: &[u8]) -> io::Result<()> {
-    let mut file = match open(&current(run_dir), true) {
+pub(crate) fn append(directory: &Path, output: &[u8]) -> io::Result<()> {
+    let mut file = match open(&current(directory), true) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(error),
@@ -97,19 +113,15 @@ pub(crate) fn append(run_dir: &Path, output: &[u8]) -> io::Result<()> {
 
 /// Rotates every serial log that has grown beyond `at_bytes`. Blocks.
 pub(crate) fn rotate_all(data: &DataDir, at_bytes: u64) {
-    let Ok(guests) = std::fs::read_dir(data.guests_dir()) else { return };
-    for guest in guests.flatten() {
-        let Some(uid) = guest.file_name().to_str().and_then(|name| Uuid::parse_str(name).ok()) else {
-            continue;
-        };
-        if let Err(error) = rotate(&data.run_dir(uid), at_bytes, at_bytes / KEEP_DIVISOR) {
+    for uid in instances_in(&data.guests_dir()) {
+        if let Err(error) = rotate(&directory(data, uid), at_bytes, at_bytes / KEEP_DIVISOR) {
             tracing::warn!(instance = %uid, %error, "cannot truncate the serial log; it keeps growing");
         }
     }
 }
 
-fn rotate(run_dir: &Path, at_bytes: u64, keep_bytes: u64) -> io::Result<()> {
-    let path = current(run_dir);
+fn rotate(directory: &Path, at_bytes: u64, keep_bytes: u64) -> io::Result<()> {
+    let path = current(directory);
     match path.symlink_metadata() {
         Ok(found) if found.len() > at_bytes => {}
         Ok(_) => return Ok(()),
@@ -122,6 +134,6 @@ fn rotate(run_dir: &Path, at_bytes: u64, keep_bytes: u64) -> io::Result<()> {
     let mut end = Vec::new();
     // Include output appended meanwhile, up to the same amount again.
     (&file).take(2 * keep_bytes).read_to_end(&mut end)?;
-    durable::replace(&previous(run_dir), &end)?;
+    durable::replace(&previous(directory), &end)?;
     file.set_len(0)
 }

@@ -405,10 +405,7 @@ fn accept(context: &SessionContext, message: wire::Desired) -> Result<bool, Sess
     let (wants_inventory, drained) = (message.tell_everything, message.drained);
     let policy = message.network_policy.clone();
     // Store the keys before any step that needs them is planned.
-    door::keys(&message).for_each(|(volume, key)| context.ledger.keys().learn(volume, key));
-    door::source_keys(&message).for_each(|(volume, key)| context.ledger.keys().learn_source(volume, key));
-    door::cd_keys(&message).for_each(|(id, key)| context.ledger.keys().learn(id, key));
-    door::tpm_keys(&message).for_each(|(volume, key)| context.ledger.keys().learn_tpm(volume, key));
+    door::learn_keys(&message, context.ledger.keys());
     let desired = door::desired(message).map_err(SessionEnd::Stale)?;
     for invalid in &desired.invalid {
         tracing::error!(object = ?invalid.object, why = invalid.reason, "rejected an invalid object");

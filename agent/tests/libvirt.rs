@@ -92,6 +92,8 @@ impl Fixture {
             smbios_uuid: Some(uuid::Uuid::from_u128(1)),
             windows: false,
             is_rescue: false,
+            is_seed_encrypted: false,
+            serial_log_dir: None,
             seed: files.join("seed.img"),
             run_dir: files.clone(),
         };

@@ -72,7 +72,7 @@ impl NetworkSettings {
             namespace: self.network_namespace.clone(),
             mounts_of: mount_namespace_pid(),
             tunnel_address: self.tunnel_address?,
-            rulesets_dir: Path::new("/run/rempart").join(&name),
+            rulesets_dir: runtime_dir(data_dir),
             provider,
             uplink: UplinkConfig {
                 routed: IpNet::aggregate(&self.routed_blocks),
@@ -82,6 +82,11 @@ impl NetworkSettings {
             name,
         })
     }
+}
+
+/// Returns an agent's directory in memory, which lasts until the next boot.
+pub fn runtime_dir(data_dir: &Path) -> std::path::PathBuf {
+    Path::new("/run/rempart").join(namespace_prefix(data_dir))
 }
 
 /// Returns the name prefix of an agent's network namespaces. Agents that share a server have separate data directories.

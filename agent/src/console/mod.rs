@@ -143,8 +143,8 @@ impl Consoles {
         });
     }
 
-    /// Rotates logs that have grown beyond `max_bytes`, until the agent stops.
-    pub async fn rotate_logs(self, max_bytes: u64, stop: StopSignal) {
+    /// Rotates logs that have grown beyond `max_bytes`, and saves the encrypted ones, until the agent stops.
+    pub async fn maintain_logs(self, max_bytes: u64, stop: StopSignal) {
         let mut ticks = tokio::time::interval(LOG_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -152,9 +152,13 @@ impl Consoles {
                 _ = ticks.tick() => {}
                 () = stop.wait() => return,
             }
-            let data = self.data.clone();
+            let (data, ledger) = (self.data.clone(), self.ledger.clone());
+            let round = tokio::task::spawn_blocking(move || {
+                serial_log::rotate_all(&data, max_bytes);
+                serial_log::encrypted::synchronise_all(&data, ledger.keys());
+            });
             // The panic hook has reported any panic, and the next tick starts afresh.
-            let _ = tokio::task::spawn_blocking(move || serial_log::rotate_all(&data, max_bytes)).await;
+            let _ = round.await;
         }
     }
 
@@ -252,9 +256,9 @@ impl Consoles {
                 ))
             }
             ConsoleKind::SerialLog => {
-                let run_dir = self.data.run_dir(guest);
+                let directory = serial_log::directory(&self.data, guest);
                 let bytes = usize::try_from(request.tail_bytes).unwrap_or(usize::MAX);
-                let tail = tokio::task::spawn_blocking(move || serial_log::tail(&run_dir, bytes)).await;
+                let tail = tokio::task::spawn_blocking(move || serial_log::tail(&directory, bytes)).await;
                 match tail.map_err(std::io::Error::other).and_then(|tail| tail) {
                     Ok(tail) => Ok((ConsoleOutput::Log(tail), ConsoleInput::None)),
                     Err(error) => {

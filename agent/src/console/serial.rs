@@ -91,10 +91,10 @@ impl SerialPorts {
     }
 
     async fn connect(&self, guest: Uuid) -> io::Result<SerialPort> {
-        let run_dir = self.data.run_dir(guest);
-        let socket = UnixStream::connect(run_dir.join("serial.sock")).await?;
+        let directory = serial_log::directory(&self.data, guest);
+        let socket = UnixStream::connect(self.data.run_dir(guest).join("serial.sock")).await?;
         // Read the log after connecting, so that output in between is duplicated rather than lost.
-        let past = tokio::task::spawn_blocking(move || serial_log::tail(&run_dir, REPLAY_BYTES)).await;
+        let past = tokio::task::spawn_blocking(move || serial_log::tail(&directory, REPLAY_BYTES)).await;
         let past = past.map_err(io::Error::other)?.unwrap_or_default();
         let mut ring = RingBuffer::new(RING_BYTES);
         ring.push(&past);

@@ -54,6 +54,8 @@ pub fn instance(instance: &Instance) -> wire::Instance {
         request_id: String::new(),
         origin: instance.origin.as_ref().map(origin),
         keep_seed: false,
+        encrypted: false,
+        key: Vec::new(),
         uefi_variables: String::new(),
         fails_over: false,
         rescue: None,

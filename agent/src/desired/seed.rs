@@ -1,12 +1,18 @@
 //! The data with which a guest configures itself at its first boot.
 
 use super::network::parsed;
+use crate::keys::VolumeKey;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use ipnet::IpNet;
 use rempart_net::Mac;
 use rempart_proto::agent::v1 as wire;
 use serde::{Deserialize, Serialize};
-use std::fmt;
 use std::net::IpAddr;
+use std::{fmt, io, mem};
+
+/// The associated data of [`Seed::sealed`], which names its format.
+const FORMAT: &str = "rempart seed secrets 1";
 
 /// Data for cloud-init, cloudbase-init or Ignition. This is tenant data, so `Debug` shows sizes only.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +34,9 @@ pub struct Seed {
     /// Whether it is for Ignition. Such a seed is written as a config drive too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ignition: bool,
+    /// The user data and the password as a JSON array, encrypted with the guest's key, in base64. Their own fields are then empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sealed: Option<String>,
 }
 
 /// Guest-side configuration of a network interface.
@@ -74,7 +83,35 @@ impl SeedNic {
 impl Seed {
     /// Returns whether the seed holds user data, SSH keys or a password, which must not outlive the guest.
     pub fn has_secrets(&self) -> bool {
-        !(self.user_data.is_empty() && self.ssh_keys.is_empty() && self.admin_password.is_none())
+        self.has_clear_secrets() || !self.ssh_keys.is_empty() || self.sealed.is_some()
+    }
+
+    fn has_clear_secrets(&self) -> bool {
+        !self.user_data.is_empty() || self.admin_password.is_some()
+    }
+
+    /// Encrypts the user data and the password, if there are any. An `earlier` seed lends its ciphertext if that has the same
+    /// content, so that an unchanged seed stays equal.
+    pub fn seal(&mut self, key: &VolumeKey, earlier: Option<&Seed>) -> io::Result<()> {
+        if !self.has_clear_secrets() {
+            return Ok(());
+        }
+        let secrets = (mem::take(&mut self.user_data), self.admin_password.take());
+        self.sealed = match earlier.filter(|earlier| earlier.secrets(key).as_ref() == Some(&secrets)) {
+            Some(earlier) => earlier.sealed.clone(),
+            None => Some(STANDARD.encode(key.seal(FORMAT, serde_json::to_vec(&secrets)?)?)),
+        };
+        Ok(())
+    }
+
+    /// Returns a sealed seed in clear text; `None` if `key` does not open it.
+    pub fn opened(&self, key: &VolumeKey) -> Option<Seed> {
+        let (user_data, admin_password) = self.secrets(key)?;
+        Some(Seed { user_data, admin_password, sealed: None, ..self.clone() })
+    }
+
+    fn secrets(&self, key: &VolumeKey) -> Option<(String, Option<String>)> {
+        serde_json::from_slice(&key.open(FORMAT, STANDARD.decode(self.sealed.as_ref()?).ok()?)?).ok()
     }
 }
 

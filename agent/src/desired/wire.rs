@@ -14,8 +14,11 @@ use rempart_proto::agent::v1 as wire;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
+mod keys;
 #[cfg(test)]
 mod tests;
+
+pub use keys::learn_keys;
 
 /// Maximum size of user data; together with the SSH keys it fits the seed image however it is escaped.
 pub const MAX_USER_DATA_BYTES: usize = 256 * 1024;
@@ -130,46 +133,6 @@ pub fn desired(mut message: wire::Desired) -> Result<Desired, String> {
         }
     }
     Ok(desired)
-}
-
-/// Returns the volume keys in a message.
-pub fn keys(message: &wire::Desired) -> impl Iterator<Item = (Uuid, VolumeKey)> {
-    let key = |volume: &wire::Volume| {
-        Some((uid(&volume.uid).ok()?, VolumeKey::new(&volume.encryption.as_ref()?.key)?))
-    };
-    own_and_incoming_volumes(message).filter_map(key)
-}
-
-/// Returns the keys of the TPM states of the volumes in a message.
-pub fn tpm_keys(message: &wire::Desired) -> impl Iterator<Item = (Uuid, VolumeKey)> {
-    own_and_incoming_volumes(message)
-        .filter_map(|volume| Some((uid(&volume.uid).ok()?, VolumeKey::new(&volume.tpm.as_ref()?.key)?)))
-}
-
-fn own_and_incoming_volumes(message: &wire::Desired) -> impl Iterator<Item = &wire::Volume> {
-    message.volumes.iter().chain(migrations(message).flat_map(|migration| &migration.volumes))
-}
-
-fn migrations(message: &wire::Desired) -> impl Iterator<Item = &wire::Migration> {
-    message.migrations.iter().flat_map(|list| &list.migrations)
-}
-
-/// Returns the keys of the encrypted uploads that the volumes in a message start from.
-pub fn source_keys(message: &wire::Desired) -> impl Iterator<Item = (Uuid, VolumeKey)> {
-    let key = |volume: &wire::Volume| {
-        Some((uid(&volume.uid).ok()?, VolumeKey::new(&volume.encryption.as_ref()?.source_key)?))
-    };
-    message.volumes.iter().filter_map(key)
-}
-
-/// Returns the keys of encrypted CDs, by their ids.
-pub fn cd_keys(message: &wire::Desired) -> impl Iterator<Item = (Uuid, VolumeKey)> {
-    let key = |drive: &wire::CdDrive| {
-        Some((Digest::parse(&drive.image.as_ref()?.sha256)?.key_id(), VolumeKey::new(&drive.key)?))
-    };
-    let incoming = migrations(message).flat_map(|migration| &migration.instances);
-    let hardware = message.instances.iter().chain(incoming).filter_map(|instance| instance.hardware.as_ref());
-    hardware.flat_map(|hardware| &hardware.cd_drives).filter_map(key)
 }
 
 /// Converts the valid orders. An unknown action comes from a newer controller, and is ignored.
@@ -341,6 +304,8 @@ fn instance(message: wire::Instance) -> Result<Instance, String> {
         origin: message.origin.and_then(origin),
         rescue: rescue.transpose()?,
         keep_seed: message.keep_seed,
+        is_encrypted: message.encrypted,
+        key: VolumeKey::new(&message.key),
         uefi_variables: message.uefi_variables,
         fails_over: message.fails_over,
         // The record of a removed instance stays for a while, and must hold no secret.
@@ -462,6 +427,7 @@ fn seed(message: wire::Seed) -> Result<Seed, String> {
         user_data: message.user_data,
         admin_password: message.admin_password,
         ignition: false,
+        sealed: None,
         nics: message.nics.into_iter().map(SeedNic::from_wire).collect::<Result<_, _>>()?,
     })
 }

@@ -199,18 +199,38 @@ impl GuestFiles for LocalDisks {
         if seed::has_other_instance_id(&path, seed) {
             self.mark_first_boot(instance, &format!("instance-id {}", seed.instance_id));
         }
-        seed::write(&path, seed)
+        if seed.sealed.is_none() {
+            return seed::write(&path, seed);
+        }
+        let key = self.volumes.keys.of(instance).ok_or(DiskError::GuestKeyMissing(instance))?;
+        let opened = seed.opened(&key).ok_or(DiskError::GuestKeyMissing(instance))?;
+        seed::write_encrypted(&path, seed, &opened, &key)
+    }
+
+    fn prepare_serial_log(&self, instance: Uuid, is_encrypted: bool) -> Result<(), DiskError> {
+        let data = &self.volumes.data;
+        let prepared = if is_encrypted {
+            let key = self.volumes.keys.of(instance).ok_or(DiskError::GuestKeyMissing(instance))?;
+            serial_log::encrypted::enable(data, instance, &key)
+        } else {
+            serial_log::encrypted::disable(data, instance)
+        };
+        prepared.map_err(DiskError::at(&data.run_dir(instance)))
     }
 
     fn mark_first_boot(&self, instance: Uuid, description: &str) {
-        if let Err(error) = serial_log::mark_first_boot(&self.volumes.data.run_dir(instance), description) {
+        if let Err(error) =
+            serial_log::mark_first_boot(&serial_log::directory(&self.volumes.data, instance), description)
+        {
             tracing::warn!(%instance, %error, "cannot mark a first boot in the serial log; rempart ssh may read old host keys");
         }
     }
 
     fn mark_rescue(&self, instance: Uuid, is_rescue: bool) -> Result<(), DiskError> {
         let run_dir = self.volumes.data.run_dir(instance);
-        if let Err(error) = serial_log::mark_rescue(&run_dir, is_rescue) {
+        if let Err(error) =
+            serial_log::mark_rescue(&serial_log::directory(&self.volumes.data, instance), is_rescue)
+        {
             tracing::warn!(%instance, %error, "cannot mark a rescue in the serial log; rempart ssh may read the wrong host keys");
         }
         let variables = run_dir.join(uefi_variables::RESCUE_FILE);

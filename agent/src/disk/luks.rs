@@ -33,7 +33,8 @@ pub(super) fn raw_header(key: &VolumeKey) -> io::Result<Vec<u8>> {
 }
 
 fn header(key: &VolumeKey, payload_sector: u32) -> io::Result<Vec<u8>> {
-    let bytes = Header::random(payload_sector).and_then(|header| header.to_bytes(key.text().as_bytes()));
+    let bytes =
+        Header::random(Cipher::Xts, payload_sector).and_then(|header| header.to_bytes(key.text().as_bytes()));
     bytes.map_err(|_| io::Error::other("the system's random number generator failed"))
 }
 

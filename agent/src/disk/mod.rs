@@ -110,6 +110,8 @@ pub trait GuestFiles {
     fn seed(&self, instance: Uuid) -> Option<String>;
     /// Writes an instance's seed.
     fn write_seed(&self, instance: Uuid, seed: &Seed) -> Result<(), DiskError>;
+    /// Prepares the serial log of a guest that is off for more output.
+    fn prepare_serial_log(&self, instance: Uuid, is_encrypted: bool) -> Result<(), DiskError>;
     /// Notes in the serial log that the next boot is a first boot, `with` naming the change. A failure is only logged and does not
     /// block a start.
     fn mark_first_boot(&self, instance: Uuid, description: &str);
@@ -242,6 +244,9 @@ pub enum DiskError {
     /// No controller has sent the key of a volume's TPM state since the agent started.
     #[error("no controller has sent the key for the TPM state of volume {0} yet")]
     TpmKeyMissing(Uuid),
+    /// The key of an encrypted guest's own files has not arrived.
+    #[error("no controller has sent the key of instance {0} yet")]
+    GuestKeyMissing(Uuid),
     /// A directory could not be made.
     #[error(transparent)]
     Layout(#[from] crate::layout::LayoutError),

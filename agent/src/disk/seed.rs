@@ -7,12 +7,17 @@
 //!
 //! A trailer sector after the file system holds the seed's fingerprint, so [`read_fingerprint`] can check whether a file is current
 //! without reading it all.
+//!
+//! A sealed seed becomes a LUKS container with the guest's key. Its trailer is outside of that, and also has the instance-id.
 
 use super::DiskError;
 use crate::desired::hostname::hostname;
 use crate::desired::{Seed, SeedNic};
 use crate::durable;
+use crate::keys::VolumeKey;
+use aws_lc_rs::error::Unspecified;
 use fatfs::{Date, DateTime, FileSystem, FormatVolumeOptions, FsOptions, Time, TimeProvider};
+use rempart_luks::{Cipher, Header};
 use serde::Serialize;
 use serde_json::ser::Formatter;
 use sha2::{Digest, Sha256};
@@ -55,6 +60,26 @@ pub fn write(path: &Path, seed: &Seed) -> Result<(), DiskError> {
     durable::replace(path, &image(seed)?).map_err(DiskError::at(path))
 }
 
+/// Writes the image of a sealed seed, whose content is `opened`, as a container that `key` opens.
+pub fn write_encrypted(path: &Path, sealed: &Seed, opened: &Seed, key: &VolumeKey) -> Result<(), DiskError> {
+    let mut payload = image(opened)?;
+    payload.truncate(FILE_SYSTEM_BYTES);
+    let mut bytes = container(payload, key).map_err(io::Error::other).map_err(DiskError::at(path))?;
+    let length = bytes.len() + TRAILER_BYTES;
+    bytes.extend(format!("{TRAILER_PREFIX}{}\0{}", fingerprint(sealed), sealed.instance_id).bytes());
+    bytes.resize(length, 0);
+    durable::replace(path, &bytes).map_err(DiskError::at(path))
+}
+
+fn container(mut payload: Vec<u8>, key: &VolumeKey) -> Result<Vec<u8>, Unspecified> {
+    let header = Header::random(Cipher::CbcEssiv, Cipher::CbcEssiv.header_sectors())?;
+    rempart_luks::CbcEssiv::new(&header.master_key)?.encrypt(0, &mut payload)?;
+    let mut bytes = header.to_bytes(key.text().as_bytes())?;
+    bytes.resize(header.payload_sector as usize * SECTOR_BYTES, 0);
+    bytes.append(&mut payload);
+    Ok(bytes)
+}
+
 /// Returns a fingerprint that changes exactly when the seed image would.
 pub fn fingerprint(seed: &Seed) -> String {
     let mut hasher = Sha256::new();
@@ -63,6 +88,7 @@ pub fn fingerprint(seed: &Seed) -> String {
         .into_iter()
         .chain(&seed.ssh_keys)
         .chain(&seed.admin_password)
+        .chain(&seed.sealed)
     {
         hasher.update((field.len() as u64).to_be_bytes());
         hasher.update(field);
@@ -80,10 +106,17 @@ pub fn fingerprint(seed: &Seed) -> String {
 
 /// Returns the fingerprint stored in a seed file, or `None` if the file is missing or not ours.
 pub fn read_fingerprint(path: &Path) -> Option<String> {
-    let mut trailer = [0; TRAILER_BYTES];
-    File::open(path).ok()?.read_exact_at(&mut trailer, FILE_SYSTEM_BYTES as u64).ok()?;
-    let text = std::str::from_utf8(&trailer).ok()?;
-    Some(text.strip_prefix(TRAILER_PREFIX)?.trim_end_matches('\0').to_owned())
+    read_trailer(path).map(|(fingerprint, _)| fingerprint)
+}
+
+/// Returns the fingerprint, and the instance-id of an encrypted seed.
+fn read_trailer(path: &Path) -> Option<(String, Option<String>)> {
+    let (file, mut trailer) = (File::open(path).ok()?, [0; TRAILER_BYTES]);
+    let offset = file.metadata().ok()?.len().checked_sub(TRAILER_BYTES as u64)?;
+    file.read_exact_at(&mut trailer, offset).ok()?;
+    let text = std::str::from_utf8(&trailer).ok()?.strip_prefix(TRAILER_PREFIX)?;
+    let mut parts = text.trim_end_matches('\0').splitn(2, '\0').map(str::to_owned);
+    Some((parts.next()?, parts.next()))
 }
 
 /// Returns whether there is a seed at `path` whose instance-id differs from that of `seed`.
@@ -91,6 +124,9 @@ pub fn read_fingerprint(path: &Path) -> Option<String> {
 /// QEMU's user owns the file, so its file system is not parsed: every file in it starts at a sector boundary, and the metadata starts
 /// with the id.
 pub fn has_other_instance_id(path: &Path, seed: &Seed) -> bool {
+    if let Some((_, Some(instance_id))) = read_trailer(path) {
+        return instance_id != seed.instance_id;
+    }
     let mut bytes = vec![0; FILE_SYSTEM_BYTES];
     let read = File::open(path).and_then(|file| file.read_exact_at(&mut bytes, 0));
     let (Ok(()), Ok(id)) = (read, json(&seed.instance_id)) else { return false };

@@ -202,6 +202,10 @@ impl GuestFiles for SimulatedDisks {
         Ok(())
     }
 
+    fn prepare_serial_log(&self, _: Uuid, _: bool) -> Result<(), DiskError> {
+        Ok(())
+    }
+
     /// Simulated guests have no serial log.
     fn mark_first_boot(&self, _instance: Uuid, _with: &str) {}
 

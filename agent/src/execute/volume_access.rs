@@ -6,15 +6,19 @@ use crate::vm::GuestDisk;
 use uuid::Uuid;
 
 impl Executor {
-    /// Gives the hypervisor the key of a volume or a CD.
+    /// Gives the hypervisor the key of a volume, a CD or a seed.
     pub(super) fn give_key(&self, id: Uuid) -> Result<(), ActionError> {
         let key = self.ledger.keys().of(id).ok_or(ActionError::KeyMissing(id))?;
         Ok(self.hypervisor.set_key(id, &key)?)
     }
 
-    /// Gives the hypervisor the keys of an instance's encrypted CDs.
-    pub(crate) fn give_cd_keys(&self, instance: Uuid) -> Result<(), ActionError> {
+    /// Gives the hypervisor the keys of an instance's encrypted seed and CDs.
+    pub(crate) fn give_guest_keys(&self, instance: Uuid) -> Result<(), ActionError> {
         let record = self.ledger.lock().snapshot().instances.get(&instance).cloned();
+        // An incoming guest may have an encrypted seed from its start, although the current one has nothing to encrypt.
+        if record.as_ref().is_some_and(|record| record.instance.is_encrypted) {
+            self.give_key(instance)?;
+        }
         let hardware = record.iter().filter_map(|record| record.instance.hardware.as_ref());
         let cds = hardware.flat_map(|hardware| hardware.cd_drives.iter().flatten());
         cds.filter(|cd| cd.encrypted).try_for_each(|cd| self.give_key(cd.image.sha256.key_id()))
@@ -89,7 +93,7 @@ impl Executor {
         record.iter().flat_map(|record| record.instance.volumes()).collect()
     }
 
-    /// Removes the key of a volume or a CD from this agent and its hypervisor.
+    /// Removes the key of a volume, a CD or a guest from this agent and its hypervisor.
     pub(crate) fn forget_key(&self, volume: Uuid) -> Result<(), ActionError> {
         if self.ledger.keys().forget(volume).is_some() {
             self.hypervisor.forget_key(volume)?;

@@ -2,7 +2,7 @@
 
 use super::{AcceptOutcome, InstanceRecord, Ledger, LedgerChange, LedgerError, VolumeRecord};
 use crate::desired::wire::Desired;
-use crate::desired::{Instance, Object, Presence, Stamp, Volume};
+use crate::desired::{Instance, Object, Presence, Seed, Stamp, Volume};
 use crate::disk::seed;
 use std::collections::BTreeSet;
 
@@ -20,9 +20,13 @@ impl Ledger {
     /// Accepts a desired state atomically; durable on return. Refuses the whole message if its stamp is older than the ledger's or
     /// from another cluster. On failure, nothing has changed.
     pub fn accept(&mut self, desired: Desired) -> Result<AcceptOutcome, LedgerError> {
-        let Desired { stamp, is_full, volumes, instances, networks, invalid, orders, migrations } = desired;
+        let Desired { stamp, is_full, volumes, mut instances, networks, invalid, orders, migrations } =
+            desired;
         if let Some(held) = self.stamp.as_ref().filter(|held| !stamp.supersedes(held)) {
             return Err(LedgerError::Refused { offered: stamp, held: held.clone() });
+        }
+        for instance in &mut instances {
+            self.settle_seed(instance).map_err(super::at(&self.journal))?;
         }
         let volumes = volumes
             .into_iter()
@@ -110,7 +114,8 @@ impl Ledger {
         }
     }
 
-    fn offered_instance(&self, mut instance: Instance, stamp: &Stamp) -> OfferedObject {
+    /// Gives an offered instance the seed that the ledger is to store.
+    fn settle_seed(&self, instance: &mut Instance) -> std::io::Result<()> {
         let held = self.content.instances.get(&instance.uid);
         if std::mem::take(&mut instance.keep_seed)
             && let Some(held) = held
@@ -124,10 +129,21 @@ impl Ledger {
         }
         if instance.presence == Presence::Absent {
             // The instance never starts again, but its record stays until the controllers stop listing it, so drop its secrets now.
-            instance.seed.user_data.clear();
-            instance.seed.ssh_keys.clear();
-            instance.seed.admin_password = None;
+            instance.seed = Seed::default();
         }
+        match instance.key.take() {
+            Some(key) if instance.is_encrypted => {
+                instance.seed.seal(&key, held.map(|held| &held.instance.seed))?
+            }
+            // A kept seed may be from the time of an encrypted boot volume.
+            Some(key) => instance.seed.opened(&key).into_iter().for_each(|seed| instance.seed = seed),
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn offered_instance(&self, instance: Instance, stamp: &Stamp) -> OfferedObject {
+        let held = self.content.instances.get(&instance.uid);
         let mut offered = InstanceRecord {
             stamp: stamp.clone(),
             listed: true,

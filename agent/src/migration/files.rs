@@ -34,6 +34,8 @@ pub(super) enum FileRole {
     /// The working copy of the TPM. QEMU updates it at the end of a live migration.
     TpmState,
     TpmLease,
+    /// The saved copy of an encrypted serial log. It comes before the log, which then goes to memory.
+    EncryptedSerialLog,
     SerialLog,
     PreviousSerialLog,
 }

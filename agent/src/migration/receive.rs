@@ -40,8 +40,11 @@ impl Migrations {
             FileRole::TpmLease => working_copy::lease_file(&host.data, instance()?),
             FileRole::Seed => host.data.seed_file(instance()?),
             FileRole::UefiVariables => host.data.run_dir(instance()?).join("nvram.fd"),
-            FileRole::SerialLog => serial_log::current(&host.data.run_dir(instance()?)),
-            FileRole::PreviousSerialLog => serial_log::previous(&host.data.run_dir(instance()?)),
+            FileRole::EncryptedSerialLog => serial_log::encrypted::saved_copy(&host.data, instance()?),
+            FileRole::SerialLog => serial_log::current(&serial_log::directory(&host.data, instance()?)),
+            FileRole::PreviousSerialLog => {
+                serial_log::previous(&serial_log::directory(&host.data, instance()?))
+            }
         })
     }
 
@@ -122,7 +125,11 @@ impl Migrations {
                 }
                 _ => {}
             }
-            check_space(directory, head.allocated_bytes)?;
+            let data = &self.context.executor.host.data;
+            match migration.instance().filter(|uid| directory == data.serial_log_in_memory(*uid)) {
+                Some(uid) => data.create_serial_log_in_memory(uid).map_err(DiskError::from)?,
+                None => check_space(directory, head.allocated_bytes)?,
+            }
             durable::remove(&unfinished)?;
             let file = OpenOptions::new()
                 .write(true)

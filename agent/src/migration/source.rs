@@ -289,6 +289,7 @@ impl Migrations {
                 FileRole::UefiVariables,
                 FileRole::TpmState,
                 FileRole::TpmLease,
+                FileRole::EncryptedSerialLog,
                 FileRole::PreviousSerialLog,
                 FileRole::SerialLog,
             ]);
@@ -387,9 +388,11 @@ impl Migrations {
             None => (self.open(migration, Purpose::HandOver, cancelled.clone())?, u64::MAX),
         };
         channel.cancelled = cancelled;
-        let run_dir = migration.instance().map(|uid| self.context.executor.host.data.run_dir(uid));
-        let output = run_dir
-            .and_then(|run_dir| crate::serial_log::since(&run_dir, serial_log_bytes).ok())
+        let log = migration
+            .instance()
+            .map(|uid| crate::serial_log::directory(&self.context.executor.host.data, uid));
+        let output = log
+            .and_then(|directory| crate::serial_log::since(&directory, serial_log_bytes).ok())
             .unwrap_or_default();
         channel
             .send(&HandOver { serial_output: base64::engine::general_purpose::STANDARD.encode(output) })

@@ -11,7 +11,7 @@ use crate::disk::source::{DiskSource, RbdAccess};
 use crate::ledger::migrations::{MigrationActivity, MigrationProgress, MigrationRecord};
 use crate::ledger::power::PowerStep;
 use crate::networks::GuestConnections;
-use crate::plan;
+use crate::{plan, serial_log};
 use base64::Engine as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -90,7 +90,7 @@ impl Migrations {
         executor.disks.create_run_dir(uid)?;
         self.context.libvirt.run_dir.create_sockets(migration.uid, self.context.migrator.qemu_owner()?)?;
         executor.networks.as_ref().map(|networks| networks.apply_for(uid)).transpose()?;
-        executor.give_cd_keys(uid)?;
+        executor.give_guest_keys(uid)?;
         // A defined domain also keeps the reconciler from recreating a missing volume.
         Ok(executor
             .hypervisor
@@ -130,7 +130,8 @@ impl Migrations {
         let output =
             base64::engine::general_purpose::STANDARD.decode(handover.serial_output).unwrap_or_default();
         if let Some(instance) = migration.instance().filter(|_| !output.is_empty()) {
-            crate::serial_log::append(&self.context.executor.host.data.run_dir(instance), &output).ok();
+            serial_log::append(&serial_log::directory(&self.context.executor.host.data, instance), &output)
+                .ok();
         }
         let outcome = self.take_over_with(migration.uid, || channel.receive().unwrap_or_default());
         channel.reply(outcome)

@@ -57,6 +57,8 @@ pub fn guest(
         smbios_uuid: hardware.smbios_uuid,
         is_rescue: instance.rescue.is_some(),
         seed: data.seed_file(instance.uid),
+        is_seed_encrypted: instance.boot_seed().sealed.is_some(),
+        serial_log_dir: instance.is_encrypted.then(|| data.serial_log_in_memory(instance.uid)),
         run_dir: data.run_dir(instance.uid),
     })
 }

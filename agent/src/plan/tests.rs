@@ -84,6 +84,8 @@ pub(crate) fn instance() -> Instance {
         request_id: None,
         origin: None,
         keep_seed: false,
+        is_encrypted: false,
+        key: None,
         fails_over: false,
         rescue: None,
         service: None,

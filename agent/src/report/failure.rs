@@ -209,7 +209,7 @@ fn of_disk_error(error: &DiskError) -> Failure {
         DiskError::TpmNotCreated(_) => {
             failure("TpmNotCreated", "The TPM could not be created. An operator must investigate.", error)
         }
-        DiskError::TpmKeyMissing(_) => of_obstacle(&Obstacle::KeyMissing),
+        DiskError::TpmKeyMissing(_) | DiskError::GuestKeyMissing(_) => of_obstacle(&Obstacle::KeyMissing),
         DiskError::SeedTooLarge(_) => {
             failure("SeedTooLarge", "User data and SSH keys are too large together.", error)
         }

@@ -256,7 +256,8 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
             element
         });
     }
-    disks.push(seed(&guest.seed)?);
+    let seed_key = guest.is_seed_encrypted.then_some(guest.uuid);
+    disks.push(seed(&guest.seed, seed_key)?);
     let mut nics = Vec::with_capacity(guest.nics.len());
     for nic in &guest.nics {
         if !taken.insert(nic.slot) {
@@ -267,11 +268,12 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
     let drives = (0..)
         .zip(&guest.cd_drives)
         .map(|(drive, cd)| cd_drives::cd_drive(drive, cd.as_ref(), guest.is_rescue))
-        .chain(guest.windows.then(|| cd_drives::config_drive(&guest.seed)));
+        .chain(guest.windows.then(|| cd_drives::config_drive(&guest.seed, seed_key)));
     // Graphical installers need absolute positions: over VNC, the pointer of a PS/2 mouse drifts away from the user's.
     let tablet = (guest.emulated_devices || !guest.cd_drives.is_empty())
         .then_some(Input { kind: "tablet", bus: "usb" });
     let ps2 = ["mouse", "keyboard"].map(|kind| Input { kind, bus: "ps2" });
+    let serial_log = guest.serial_log_dir.as_ref().unwrap_or(&guest.run_dir).join("serial.log");
     let highest_slot = taken.last().copied().unwrap_or_default();
     let gpu_ports = || RootPort::for_gpus(highest_slot).take(guest.gpus.len());
     Ok(Devices {
@@ -283,7 +285,7 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
         serial: Serial {
             kind: "unix",
             source: SocketSource { mode: "bind", path: socket_in_run_dir(guest, "serial.sock")? },
-            log: Log { path: in_run_dir(guest, "serial.log")?, append: "on" },
+            log: Log { path: writable_path("serial log", &serial_log)?.to_owned(), append: "on" },
             target: SerialTarget { kind: "isa-serial", port: 0, model: NamedElement { name: "isa-serial" } },
         },
         // libvirt manages this channel's socket.

@@ -274,6 +274,10 @@ pub struct Guest {
     pub is_rescue: bool,
     /// The seed, read-only.
     pub seed: PathBuf,
+    /// Whether the seed is a LUKS container, whose key has the guest's uuid.
+    pub is_seed_encrypted: bool,
+    /// The directory of the serial log, if that is not `run_dir`.
+    pub serial_log_dir: Option<PathBuf>,
     /// Directory, for libvirt to write, of this guest's serial log (`serial.log`), serial socket (`serial.sock`) and
     /// firmware variables (`nvram.fd`). At most 95 bytes: a unix socket's path is short.
     pub run_dir: PathBuf,

@@ -281,6 +281,8 @@ impl DesiredGuest {
             request_id: None,
             origin: None,
             keep_seed: false,
+            is_encrypted: false,
+            key: None,
             fails_over: false,
             rescue: None,
             service: None,

@@ -54,14 +54,14 @@ impl Cipher {
 }
 
 impl Header {
-    /// Returns a header for AES-XTS, with a new master key.
+    /// Returns a header with a new master key.
     ///
     /// # Errors
     /// When the system's random number generator fails.
-    pub fn random(payload_sector: u32) -> Result<Header, Unspecified> {
+    pub fn random(cipher: Cipher, payload_sector: u32) -> Result<Header, Unspecified> {
         let mut header = Header {
-            cipher: Cipher::Xts,
-            master_key: vec![0; Cipher::Xts.key_bytes() as usize],
+            cipher,
+            master_key: vec![0; cipher.key_bytes() as usize],
             digest_salt: [0; 32],
             slot_salt: [0; 32],
             uuid: Uuid::now_v7(),

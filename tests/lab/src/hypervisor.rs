@@ -425,9 +425,7 @@ pub fn remove_networks(data_dir: &Path) -> anyhow::Result<()> {
             checked(Command::new("ip").args(["netns", "delete", &name]).output()?, "ip netns delete")?;
         }
     }
-    match fs::remove_dir_all(
-        Path::new("/run/rempart").join(rempart_agent::config::namespace_prefix(data_dir)),
-    ) {
+    match fs::remove_dir_all(rempart_agent::config::runtime_dir(data_dir)) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),
         _ => Ok(()),
     }
@@ -457,6 +455,6 @@ pub fn write_secret(path: &Path, content: &str) -> std::io::Result<()> {
 
 /// Returns a guest's serial console output so far.
 pub fn console(agent: &Agent, uid: &str) -> String {
-    let path = agent.data_dir.join("guests").join(uid).join("serial.log");
-    String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
+    let log = |directory| fs::read(agent.data_dir.join(directory).join(uid).join("serial.log"));
+    String::from_utf8_lossy(&log("guests").or_else(|_| log("serial-logs")).unwrap_or_default()).into_owned()
 }

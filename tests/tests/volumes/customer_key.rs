@@ -97,7 +97,7 @@ async fn instance_waits_for_its_customer_held_key() {
     assert!(opens("key") && !opens("operators"));
     let secret = key.lines().find(|line| line.starts_with("AGE-")).expect("a key");
     let mut search = Command::new("grep");
-    search.args(["-rlaF", "--exclude=serial.log", "-e", secret, "-e", "mine-alone"]);
+    search.args(["-rlaF", "-e", secret, "-e", "mine-alone"]);
     let found =
         search.arg(lab.agent.data_dir.parent().expect("the lab's directory")).output().expect("it runs");
     assert_eq!(String::from_utf8_lossy(&found.stdout), "");

@@ -7,12 +7,9 @@ use rempart_api::ResourceView;
 /// A marker that only guests write.
 const SECRET: &str = "ein-geheimnis";
 
-/// Returns the files below `directory` that contain the marker in plaintext, except console logs, where it was typed.
+/// Returns the files below `directory` that contain the marker in plaintext.
 fn plaintext_files(directory: &std::path::Path) -> Vec<String> {
-    let found = std::process::Command::new("grep")
-        .args(["-rlaF", "--exclude=serial.log", SECRET])
-        .arg(directory)
-        .output();
+    let found = std::process::Command::new("grep").args(["-rlaF", SECRET]).arg(directory).output();
     String::from_utf8_lossy(&found.expect("it runs").stdout).lines().map(str::to_owned).collect()
 }
 
@@ -36,7 +33,8 @@ async fn encrypted_volume_data_never_appears_in_plaintext() {
     let disks = |names: &[&str]| {
         let data: Vec<_> =
             names.iter().map(|name| json!({ "deviceRef": format!("block-storages/{name}") })).collect();
-        json!({ "bootVolume": { "deviceRef": "block-storages/boot" }, "dataVolumes": data })
+        let user_data = format!("#cloud-config\n# {SECRET}\n");
+        json!({ "bootVolume": { "deviceRef": "block-storages/boot" }, "dataVolumes": data, "userData": user_data })
     };
     lab.alice.put(&instance("vm"), &lab.instance_body("vm", disks(&[]))).await.expect("an instance");
     lab.wait_until_active(&instance("vm")).await;
@@ -62,6 +60,7 @@ async fn encrypted_volume_data_never_appears_in_plaintext() {
         );
         shell.run(volume, &line, "").await;
     }
+    shell.run(&boot, "grep -ac geheimnis $(grep -l rempart-seed /sys/block/*/serial | sed 's,/sys/block,/dev,; s,/serial,,') | sed s/^/seed-/", "seed-1").await;
     drop(shell);
     // Positive control: the marker is found on the unencrypted volume.
     let data_dir = lab.agent.data_dir.clone();
@@ -88,7 +87,12 @@ async fn encrypted_volume_data_never_appears_in_plaintext() {
 
     // The host forgets all keys, and gets them again: its guest comes back by itself.
     let boots = console(&lab.agent, &uid).matches("tiny: ready").count();
+    let saved = data_dir.join(format!("guests/{uid}/serial.log.encrypted"));
+    let is_saved =
+        || std::fs::metadata(&saved).is_ok_and(|file| file.len() > console(&lab.agent, &uid).len() as u64);
+    rempart_tests::until("the serial log to be saved", WAIT_TIMEOUT, is_saved).await;
     lab.cut_host_power();
+    std::fs::remove_dir_all(data_dir.join("serial-logs").join(&uid)).expect("a log in memory");
     lab.boot_host();
     booted(&lab, "vm", boots + 1).await;
     let mut shell = Shell::open(&lab, &uid);
@@ -110,7 +114,10 @@ async fn encrypted_volume_data_never_appears_in_plaintext() {
     assert!(is_plaintext(&found), "{found:?}");
     // libvirt logs QEMU's command line, which must not contain anything that could unlock a key.
     let log = lab.hypervisor.log(&uid).expect("its log");
-    assert!(log.contains("-blockdev") && !log.contains("encryption-secret"), "{log}");
+    assert!(
+        log.contains("-blockdev") && !log.split(r#""data":""#).skip(1).any(|key| !key.starts_with("----")),
+        "{log}"
+    );
     let chunks = plaintext_files(backup_dir.path());
     assert!(chunks.is_empty(), "{chunks:?}");
 

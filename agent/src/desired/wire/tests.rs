@@ -75,6 +75,8 @@ fn valid_message() -> wire::Desired {
             request_id: String::new(),
             origin: None,
             keep_seed: false,
+            encrypted: false,
+            key: Vec::new(),
             fails_over: false,
             rescue: None,
             service: None,
@@ -173,7 +175,9 @@ fn encrypted_volume_size_and_key_are_extracted() {
     let size_bytes = std::mem::take(&mut message.volumes[0].size_bytes);
     message.volumes[0].encryption =
         Some(wire::Encryption { key: vec![7; 32], size_bytes, ..Default::default() });
-    assert_eq!(keys(&message).collect::<Vec<_>>(), [(Uuid::from_u128(1), VolumeKey::new(&[7; 32]).unwrap())]);
+    let keys = crate::keys::VolumeKeys::default();
+    learn_keys(&message, &keys);
+    assert_eq!(keys.of(Uuid::from_u128(1)), VolumeKey::new(&[7; 32]));
     let desired = desired(message).unwrap();
     assert!(desired.volumes[0].encrypted && desired.volumes[0].size_bytes == size_bytes);
 }

@@ -65,6 +65,7 @@ fn hostile_string_cannot_inject_keys() {
             user_data: hostile.into(),
             nics: Vec::new(),
             admin_password: None,
+            sealed: None,
             ignition: false,
         });
     }
@@ -79,6 +80,7 @@ fn largest_seed_fits_with_any_escaping() {
         user_data: "u".repeat(MAX_USER_DATA_BYTES),
         nics: Vec::new(),
         admin_password: None,
+        sealed: None,
         ignition: false,
     });
 }
@@ -150,6 +152,7 @@ fn instance_id_change_is_distinguished_from_other_changes() {
         ssh_keys: Vec::new(),
         nics: Vec::new(),
         admin_password: None,
+        sealed: None,
         ignition: false,
     };
     assert!(!has_other_instance_id(&path, &seed("a", "")), "there is none yet");

@@ -15,6 +15,7 @@ fn seed(hostname: &str) -> Seed {
     Seed {
         nics: Vec::new(),
         admin_password: None,
+        sealed: None,
         ignition: false,
         instance_id: "i".into(),
         hostname: hostname.into(),

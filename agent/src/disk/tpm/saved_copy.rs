@@ -8,15 +8,13 @@ use crate::desired::TpmState;
 use crate::disk::DiskError;
 use crate::disk::saved_variables::SavePoint;
 use crate::keys::VolumeKey;
-use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
 /// The associated data, which names the format.
-const FORMAT: &[u8] = b"rempart tpm state 1";
+const FORMAT: &str = "rempart tpm state 1";
 
 /// The content of a saved copy.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -60,21 +58,12 @@ impl Tpms<'_> {
     }
 }
 
-fn cipher(key: &VolumeKey) -> Option<RandomizedNonceKey> {
-    RandomizedNonceKey::new(&AES_256_GCM, &Sha256::digest(key.text())).ok()
-}
-
 fn encrypt(key: &VolumeKey, copy: &SavedCopy) -> Option<String> {
-    let mut body = serde_json::to_vec(copy).ok()?;
-    let nonce = cipher(key)?.seal_in_place_append_tag(Aad::from(FORMAT), &mut body).ok()?;
-    Some(STANDARD.encode([&nonce.as_ref()[..], &body].concat()))
+    Some(STANDARD.encode(key.seal(FORMAT, serde_json::to_vec(copy).ok()?).ok()?))
 }
 
 fn decrypt(key: &VolumeKey, encoded: &str) -> Option<SavedCopy> {
-    let mut bytes = STANDARD.decode(encoded.trim()).ok()?;
-    let (nonce, body) = bytes.split_at_mut_checked(NONCE_LEN)?;
-    let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
-    serde_json::from_slice(cipher(key)?.open_in_place(nonce, Aad::from(FORMAT), body).ok()?).ok()
+    serde_json::from_slice(&key.open(FORMAT, STANDARD.decode(encoded.trim()).ok()?)?).ok()
 }
 
 #[cfg(test)]

@@ -279,6 +279,8 @@ pub(super) fn desired(generation: u64, on: bool) -> wire::Desired {
             request_id: String::new(),
             origin: None,
             keep_seed: false,
+            encrypted: false,
+            key: Vec::new(),
             fails_over: false,
             rescue: None,
             service: None,

@@ -68,10 +68,10 @@ pub fn write_cd_drive(drive: u8, cd: Option<&GuestCd>) -> Result<String, Definit
 }
 
 /// Returns the drive from which Windows reads its seed without virtio drivers. Its serial keeps it apart from the tenant's drives.
-pub(super) fn config_drive(seed: &Path) -> Result<CdDrive<'_>, DefinitionError> {
+pub(super) fn config_drive(seed: &Path, key_id: Option<Uuid>) -> Result<CdDrive<'_>, DefinitionError> {
     Ok(CdDrive {
         serial: "rempart-config".to_owned(),
-        source: Some(Source::new(seed, None)?),
+        source: Some(Source::new(seed, key_id)?),
         boot: None,
         ..cd_drive(MAX_CD_DRIVES, None, false)?
     })

@@ -37,6 +37,8 @@ impl Guest {
             smbios_uuid,
             is_rescue,
             seed,
+            is_seed_encrypted,
+            serial_log_dir,
             run_dir,
         } = self;
         let mut fields = FieldHasher::default();
@@ -93,6 +95,12 @@ impl Guest {
         // The file's name is its digest, so it implies the encryption.
         for cd in cd_drives {
             fields.text("CD drive").path(cd.as_ref().map_or(Path::new(""), |cd| &cd.file));
+        }
+        if *is_seed_encrypted {
+            fields.text("encrypted seed");
+        }
+        if let Some(directory) = serial_log_dir {
+            fields.text("serial log").path(directory);
         }
         if *emulated_devices {
             fields.text("emulated devices");

@@ -258,7 +258,7 @@ pub(super) fn source(disk: &GuestDisk) -> Result<Source<'_>, DefinitionError> {
     })
 }
 
-pub(super) fn seed(path: &Path) -> Result<Disk<'_>, DefinitionError> {
+pub(super) fn seed(path: &Path, key_id: Option<Uuid>) -> Result<Disk<'_>, DefinitionError> {
     Ok(Disk {
         kind: "file",
         device: "disk",
@@ -270,7 +270,11 @@ pub(super) fn seed(path: &Path) -> Result<Disk<'_>, DefinitionError> {
             error_policy: None,
             io_thread: None,
         },
-        source: Source { file: Some(writable_path("seed path", path)?), ..Source::default() },
+        source: Source {
+            file: Some(writable_path("seed path", path)?),
+            encryption: key_id.map(Encryption::luks),
+            ..Source::default()
+        },
         // The name after the last slot's.
         target: DiskTarget { name: target_name(SLOTS), bus: "virtio" },
         readonly: Some(Empty {}),

@@ -123,6 +123,8 @@ pub(super) fn guest(firmware: Firmware) -> Guest {
         watchdog: false,
         smbios_uuid: None,
         is_rescue: false,
+        is_seed_encrypted: false,
+        serial_log_dir: None,
         seed: "/var/lib/rempart/seeds/a.img".into(),
         run_dir: "/run/rempart/guests/a".into(),
     }
@@ -295,7 +297,7 @@ fn uefi_guest_requires_firmware() {
 
 #[test]
 fn digest_covers_every_field() {
-    let changes: [fn(&mut Guest); 15] = [
+    let changes: [fn(&mut Guest); 17] = [
         |guest| guest.uuid = Uuid::nil(),
         |guest| guest.machine.push('1'),
         |guest| guest.cpu_model.push('1'),
@@ -304,6 +306,8 @@ fn digest_covers_every_field() {
         |guest| guest.memory_mib += 1,
         |guest| guest.seed.push("x"),
         |guest| guest.run_dir.push("x"),
+        |guest| guest.is_seed_encrypted = true,
+        |guest| guest.serial_log_dir = Some("/x".into()),
         |guest| guest.disks.truncate(1),
         |guest| guest.disks.swap(0, 1),
         |guest| guest.disks[0].source = rbd_source("host-1"),

@@ -11,6 +11,8 @@ fn guest(uuid: Uuid) -> Guest {
         smbios_uuid: None,
         windows: false,
         is_rescue: false,
+        is_seed_encrypted: false,
+        serial_log_dir: None,
         uuid,
         machine: "pc-q35-7.2".into(),
         cpu_model: "qemu64".into(),

@@ -11,6 +11,7 @@ use crate::core::cidr_block::number_of;
 use crate::core::object::{CdFile, DesiredPower, Detail, Hardware, HardwareNic, InstanceDetail, Mac, Object};
 use crate::core::planted::planted;
 use crate::core::state::State;
+use crate::core::version::ClusterVersion;
 use crate::network::provider_networks::desired::StaticAddresses;
 use crate::storage::volumes::desired::ResourceOrigin;
 
@@ -55,6 +56,8 @@ pub struct DesiredInstance {
     pub origin: ResourceOrigin,
     /// Keep the existing seed, whose content only the host knows.
     pub keep_seed: bool,
+    /// Whether the host must encrypt the user data, the password and the serial log.
+    pub is_encrypted: bool,
     /// The encoded UEFI variable store that the guest starts with; empty for the firmware's default.
     pub uefi_variables: String,
     /// Whether a host that has booted must ask before starting the instance, which may have been restarted elsewhere.
@@ -135,8 +138,17 @@ impl State {
                 boot: None,
             },
             fails_over,
+            is_encrypted: self.is_guest_encrypted(object),
             keep_seed: instance.adopted && spec.ssh_keys.is_none() && spec.user_data.is_none(),
         })
+    }
+
+    /// Returns whether an instance's own files on its host are encrypted, because its boot volume is.
+    pub(crate) fn is_guest_encrypted(&self, instance: &Object) -> bool {
+        let Detail::Instance(detail) = &instance.detail else { return false };
+        let boot = detail.hardware.as_ref().and_then(|hardware| self.by_uid(hardware.disks.first()?.volume));
+        self.core.version >= ClusterVersion::WITH_ENCRYPTED_IMAGES
+            && boot.is_some_and(|boot| matches!(&boot.detail, Detail::Volume(volume) if volume.encrypted))
     }
 
     /// Returns the instance's NICs; empty if its host carries no networks.

@@ -52,10 +52,12 @@ pub enum AgentFeature {
     EncryptedRbdImages,
     /// The encryption of a volume that exists.
     LateEncryption,
+    /// The encryption of the user data and the serial log of a guest with an encrypted boot volume.
+    EncryptedGuestFiles,
 }
 
 impl AgentFeature {
-    const ALL: [AgentFeature; 20] = [
+    const ALL: [AgentFeature; 21] = [
         Self::CustomRoutes,
         Self::LoadBalancers,
         Self::ModelEndpoints,
@@ -76,6 +78,7 @@ impl AgentFeature {
         Self::EncryptedTpms,
         Self::EncryptedRbdImages,
         Self::LateEncryption,
+        Self::EncryptedGuestFiles,
     ];
 
     /// Returns the first release whose agents have the feature.
@@ -97,9 +100,11 @@ impl AgentFeature {
             | Self::SmbiosUuids
             | Self::ProviderNetworks
             | Self::VolumeUploads => Release::new(0, 5),
-            Self::EncryptedImages | Self::EncryptedTpms | Self::EncryptedRbdImages | Self::LateEncryption => {
-                Release::new(0, 6)
-            }
+            Self::EncryptedImages
+            | Self::EncryptedTpms
+            | Self::EncryptedRbdImages
+            | Self::LateEncryption
+            | Self::EncryptedGuestFiles => Release::new(0, 6),
         }
     }
 
@@ -132,6 +137,9 @@ impl AgentFeature {
             Self::LateEncryption => {
                 message!("agent.feature-late-encryption", "the encryption of existing volumes")
             }
+            Self::EncryptedGuestFiles => {
+                message!("agent.feature-encrypted-guest-files", "encrypted user data and serial logs")
+            }
             Self::VolumeUploads => message!("agent.feature-volume-uploads", "uploads into volumes"),
             Self::EncryptedImages => {
                 message!("agent.feature-encrypted-images", "encrypted images")
@@ -162,7 +170,8 @@ impl AgentFeature {
             | Self::EncryptedImages
             | Self::EncryptedTpms
             | Self::EncryptedRbdImages
-            | Self::LateEncryption => false,
+            | Self::LateEncryption
+            | Self::EncryptedGuestFiles => false,
         }
     }
 }

@@ -93,6 +93,7 @@ impl State {
             let volumes = self.linked(instance, Kind::BlockStorage);
             features.extend(volumes.flat_map(|volume| self.encryption_features(volume)));
         }
+        features.extend(self.is_guest_encrypted(instance).then_some(AgentFeature::EncryptedGuestFiles));
         features.extend(self.incomplete_volumes(instance).next().map(|_| AgentFeature::VolumeUploads));
         features
     }

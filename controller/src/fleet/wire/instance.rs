@@ -10,6 +10,7 @@ use crate::pki::Sealer;
 
 pub(in crate::fleet) fn instance(instance: DesiredInstance, sealer: &Sealer) -> proto::Instance {
     let (hardware, windows) = (instance.hardware, instance.profile.is_windows());
+    let needs_key = instance.present && (instance.is_encrypted || instance.keep_seed);
     proto::Instance {
         uid: instance.uid.to_string(),
         generation: instance.generation,
@@ -62,6 +63,8 @@ pub(in crate::fleet) fn instance(instance: DesiredInstance, sealer: &Sealer) -> 
         origin: Some(origin(&instance.origin)),
         rescue: instance.rescue_keys.map(|ssh_keys| proto::Rescue { ssh_keys }),
         keep_seed: instance.keep_seed,
+        encrypted: instance.is_encrypted,
+        key: if needs_key { sealer.volume_key(instance.uid).into() } else { Vec::new() },
         fails_over: instance.fails_over,
         uefi_variables: instance.uefi_variables,
         service: None,

@@ -123,7 +123,9 @@ fn image_that_qemu_has_encrypted_stays_usable(cluster: &Cluster, storage: &Stora
     let uid = storage.bind();
     let (file, key) = (cluster.dir.path().join("luks"), storage.volumes.keys.of(uid).unwrap());
     let header_sectors = rempart_luks::Cipher::Xts.header_sectors();
-    let header = rempart_luks::Header::random(header_sectors).unwrap().to_bytes(key.text().as_bytes());
+    let header = rempart_luks::Header::random(rempart_luks::Cipher::Xts, header_sectors)
+        .unwrap()
+        .to_bytes(key.text().as_bytes());
     let (mut bytes, header_bytes) = (header.unwrap(), header_sectors as usize * 512);
     bytes.resize(header_bytes + (8 << 20), 0);
     std::fs::write(&file, bytes).unwrap();
