@@ -230,6 +230,9 @@ pub struct Volume {
     /// For a customer-managed key: the public key that identifies it; empty until the tenant first supplies the key.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub customer_key: Option<String>,
+    /// The uid of its workspace key.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub workspace_key: Option<Uuid>,
     /// I/O limits.
     #[serde(default, skip_serializing_if = "VolumeLimits::is_unlimited")]
     pub limits: VolumeLimits,

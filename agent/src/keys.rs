@@ -146,9 +146,10 @@ impl VolumeKeys {
         self.volumes.lock().get(&volume).map(|held| held.key.clone())
     }
 
-    /// Removes the key of a volume that stays plain, because its encryption was cancelled.
-    pub fn forget_unused(&self, volume: Uuid) {
-        self.volumes.lock().remove(&volume);
+    /// Removes the key of a volume that stays plain, or whose key is withdrawn, and returns whether it was known. The key of its TPM
+    /// stays, because a running guest's state must still be saved.
+    pub fn forget_unused(&self, volume: Uuid) -> bool {
+        self.volumes.lock().remove(&volume).is_some()
     }
 
     /// Removes and returns the key of a deleted volume, if any.

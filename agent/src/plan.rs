@@ -430,6 +430,8 @@ pub enum Obstacle {
     KeyMissing,
     /// The volume has a customer-managed key, which the tenant has not supplied since the agent started.
     Locked(String),
+    /// The controllers lack the volume's workspace key, or withhold it.
+    WorkspaceKeyMissing,
     /// These volumes must be ready first.
     Volumes(Vec<Uuid>),
 }

@@ -406,6 +406,13 @@ fn accept(context: &SessionContext, message: wire::Desired) -> Result<bool, Sess
     let policy = message.network_policy.clone();
     // Store the keys before any step that needs them is planned.
     door::learn_keys(&message, context.ledger.keys());
+    for volume in door::withdrawn_keys(&message) {
+        if context.ledger.keys().forget_unused(volume)
+            && let Err(error) = context.hello_source.hypervisor.forget_key(volume)
+        {
+            tracing::warn!(%volume, %error, "the hypervisor keeps a withdrawn key in memory until it restarts");
+        }
+    }
     let desired = door::desired(message).map_err(SessionEnd::Stale)?;
     for invalid in &desired.invalid {
         tracing::error!(object = ?invalid.object, why = invalid.reason, "rejected an invalid object");
@@ -423,7 +430,7 @@ fn accept(context: &SessionContext, message: wire::Desired) -> Result<bool, Sess
             let accepted = ledger.snapshot().volumes;
             let is_plain =
                 |uid: &uuid::Uuid| accepted.get(uid).is_some_and(|record| !record.volume.encrypted);
-            volumes.into_iter().filter(is_plain).for_each(|uid| context.ledger.keys().forget_unused(uid));
+            volumes.into_iter().filter(is_plain).for_each(|uid| _ = context.ledger.keys().forget_unused(uid));
         }
         outcome
     };

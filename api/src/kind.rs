@@ -436,6 +436,18 @@ kinds! {
             Text("BUCKETS", "/status/usage/buckets"), AGE, REASON],
         with: [short_name],
     }
+    // In the tenant, so that a workspace can be deleted while its key awaits its destruction. Not exported, because a key never leaves.
+    WorkspaceKey {
+        name: "workspace-key", collection: "workspace-keys", noun: "workspace key",
+        words: ["workspace-key", "workspace-keys"],
+        provider: Snapshots, scope: Tenant, metadata: GlobalTenant, since: 7, export: No,
+        spec: workspace_key::WorkspaceKeySpec, status: Some(workspace_key::WorkspaceKeyStatus),
+        quota: None, parts: No, deletion: Last, command: Some(185), menu: Some(Administration(15)),
+        columns: [NAME, STATE, Reference("FOR-WORKSPACE", "/spec/workspaceRef"), Text("SERVICE", "/spec/address"),
+            Text("VOLUMES", "/status/volumes"), Text("OTHER-VOLUMES", "/status/otherVolumes"), Time("ROTATED", "/status/rotatedAt"),
+            Time("DESTROY-AT", "/status/destroyAt"), AGE, REASON],
+        with: [short_name],
+    }
 }
 
 #[cfg(test)]

@@ -79,6 +79,7 @@ mod urn;
 pub mod user;
 pub mod workflow;
 pub mod workspace;
+pub mod workspace_key;
 
 pub use kind::{
     Column, ColumnFormat, Export, Kind, KindInfo, Menu, MetadataVariant, Parts, Provider, Scope, Verbs,

@@ -115,6 +115,9 @@ pub struct VolumeStatus {
     /// Whether the volume's host lacks its customer-managed key. A running guest keeps its access; other operations wait for the key.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub locked: bool,
+    /// The workspace key that encrypts the volume, while that exists.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub key_ref: Option<Reference>,
     /// Whether the volume was created empty, and no instance has used it yet.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub blank: bool,

@@ -20,6 +20,7 @@ use crate::notification::{ConfirmAddress, SendTest};
 use crate::object_storage::{CreateAccessKey, PurgeAccount, RevokeAccessKey, RotateAccessKey};
 use crate::rescue::{Rescue, Unrescue};
 use crate::upload::UploadCheckpoint;
+use crate::workspace_key::{CancelDestruction, DestroyKey, RotateKey};
 use crate::{Kind, StringMap, Urn};
 use declare::workflows;
 
@@ -184,6 +185,18 @@ workflows! {
     PurgeAccount(PurgeAccount) {
         name: "purge", kinds: [ObjectStorageAccount], since: 6, verb: "purge",
         summary: "Delete an S3 account with all its buckets and objects",
+    }
+    RotateKey(RotateKey) {
+        name: "rotate", kinds: [WorkspaceKey], since: 7, verb: "rotate",
+        summary: "Wrap a workspace key with a new version of its wrapping key",
+    }
+    DestroyKey(DestroyKey) {
+        name: "destroy", kinds: [WorkspaceKey], since: 7, verb: "destroy",
+        summary: "Lock the data of a workspace key, and erase it after a delay",
+    }
+    CancelDestruction(CancelDestruction) {
+        name: "cancel-destruction", kinds: [WorkspaceKey], since: 7, verb: "cancel the destruction of",
+        summary: "Keep a workspace key that was to be destroyed",
     }
 }
 

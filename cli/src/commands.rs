@@ -56,3 +56,4 @@ pub(crate) mod user;
 pub(crate) mod volume;
 pub(crate) mod watch;
 pub(crate) mod web;
+pub(crate) mod workspace_key;

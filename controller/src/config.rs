@@ -22,12 +22,14 @@ mod backup;
 mod identity;
 mod notifications;
 mod root_key;
+mod workspace_keys;
 
 pub use acme::AcmeOptions;
 pub use audit::LogServerOptions;
 pub use backup::{BackupArgs, BackupKey, RecoverArgs, RestoreArgs, VolumeKey};
 pub use notifications::NotificationOptions;
 pub use root_key::{ProtectionOptions, RootKeyAction, RootKeyArgs};
+pub use workspace_keys::WorkspaceKeyOptions;
 
 pub use identity::{
     CertificateOptions, InitArgs, JoinArgs, JoinTokenOptions, ServerOptions, SetupArgs, TokenArgs, TokenKind,
@@ -241,6 +243,9 @@ pub struct RunArgs {
     /// Notifications.
     #[command(flatten)]
     pub notifications: NotificationOptions,
+    /// Workspace keys.
+    #[command(flatten)]
+    pub workspace_keys: WorkspaceKeyOptions,
     /// Certificates and TLS.
     #[command(flatten)]
     pub certificates: CertificateOptions,

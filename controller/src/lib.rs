@@ -24,5 +24,6 @@ mod simulation;
 pub mod statements;
 pub mod store;
 pub mod telemetry;
+mod workspace_keys;
 
 pub use run::run;

@@ -191,14 +191,16 @@ pub(super) fn open_location(
     Ok(store?)
 }
 
-/// Returns the store of a volume's repository within the backup location, the volume's uid, and the host keys.
-fn locate(repository: &wire::Vault, host: &Backups) -> Result<(Store, Uuid, HostKeys), BackupError> {
+/// Returns the store of a volume's repository within the backup location, and the volume's uid.
+fn locate(repository: &wire::Vault, host: &Backups) -> Result<(Store, Uuid), BackupError> {
     let (workspace, volume) = (uid(&repository.workspace_uid)?, uid(&repository.volume_uid)?);
     let store = open_location(repository.place.as_ref(), Some(volume), host)?
         .subtree(&format!("{workspace}/{volume}"));
-    let keys =
-        HostKeys { recipient: Recipient(key(&repository.recipient)?), secret: key(&repository.secret)? };
-    Ok((store, volume, keys))
+    Ok((store, volume))
+}
+
+fn host_keys(repository: &wire::Vault) -> Result<HostKeys, BackupError> {
+    Ok(HostKeys { recipient: Recipient(key(&repository.recipient)?), secret: key(&repository.secret)? })
 }
 
 /// Opens a repository for writing and checking.
@@ -207,8 +209,11 @@ pub(super) async fn open(
     host: &Backups,
 ) -> Result<(Repository, Uuid), BackupError> {
     let repository = repository.ok_or(BackupError::Invalid("the leader specified no backup repository"))?;
-    let (store, volume, keys) = locate(repository, host)?;
-    Ok((Repository::open(store, volume, &keys).await?, volume))
+    let (store, volume) = locate(repository, host)?;
+    if repository.key_destroyed {
+        return Ok((Repository::without_key(store), volume));
+    }
+    Ok((Repository::open(store, volume, &host_keys(repository)?).await?, volume))
 }
 
 /// Opens a repository for a restore.
@@ -218,9 +223,9 @@ pub(super) async fn open_archive(
 ) -> Result<Archive, BackupError> {
     let repository =
         opened.vault.as_ref().ok_or(BackupError::Invalid("the leader specified no backup repository"))?;
-    let (store, volume, keys) = locate(repository, host)?;
+    let (store, volume) = locate(repository, host)?;
     let private = Identity::from_bytes(key(&opened.private_key)?);
-    Ok(Archive::with_volume_key(store, volume, &keys, private).await?)
+    Ok(Archive::with_volume_key(store, volume, &host_keys(repository)?, private).await?)
 }
 
 #[cfg(test)]

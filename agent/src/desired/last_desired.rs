@@ -24,9 +24,11 @@ pub fn volume(volume: &Volume) -> wire::Volume {
         request_id: String::new(),
         capture_image_uid: String::new(),
         origin: volume.origin.as_ref().map(origin),
-        encryption: volume
-            .encrypted
-            .then(|| wire::Encryption { customer_key: volume.customer_key.clone(), ..Default::default() }),
+        encryption: volume.encrypted.then(|| wire::Encryption {
+            customer_key: volume.customer_key.clone(),
+            workspace_key_uid: volume.workspace_key.map(String::from).unwrap_or_default(),
+            ..Default::default()
+        }),
         pool: volume.pool.as_ref().map(|pool| wire::VolumePool {
             name: pool.name.clone(),
             id: pool.id.to_string(),

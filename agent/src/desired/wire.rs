@@ -18,7 +18,7 @@ mod keys;
 #[cfg(test)]
 mod tests;
 
-pub use keys::learn_keys;
+pub use keys::{learn_keys, withdrawn_keys};
 
 /// Maximum size of user data; together with the SSH keys it fits the seed image however it is escaped.
 pub const MAX_USER_DATA_BYTES: usize = 256 * 1024;
@@ -189,6 +189,10 @@ fn volume(message: wire::Volume) -> Result<Volume, String> {
             .map_or(message.size_bytes, |encryption| encryption.size_bytes),
         encrypted: message.encryption.is_some(),
         encrypting: message.encryption.as_ref().is_some_and(|encryption| encryption.in_place),
+        workspace_key: message
+            .encryption
+            .as_ref()
+            .and_then(|encryption| uid(&encryption.workspace_key_uid).ok()),
         customer_key: message.encryption.and_then(|encryption| encryption.customer_key),
         source: match presence {
             Presence::Present => message.source.map(blob).transpose()?,

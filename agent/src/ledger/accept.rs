@@ -117,8 +117,12 @@ impl Ledger {
     /// Gives an offered instance the seed that the ledger is to store.
     fn settle_seed(&self, instance: &mut Instance) -> std::io::Result<()> {
         let held = self.content.instances.get(&instance.uid);
+        // The guest's key changes with the workspace key of its boot volume, and then no longer opens the seed.
+        let is_readable = |seed: &Seed| {
+            seed.sealed.is_none() || instance.key.as_ref().is_none_or(|key| seed.opened(key).is_some())
+        };
         if std::mem::take(&mut instance.keep_seed)
-            && let Some(held) = held
+            && let Some(held) = held.filter(|held| is_readable(&held.instance.seed))
         {
             instance.seed = held.instance.seed.clone();
             // The rescue seed keeps the guest's instance-id, because a different one is logged as a first boot.

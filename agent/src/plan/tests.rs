@@ -51,6 +51,7 @@ pub(crate) fn volume() -> Volume {
         request_id: None,
         origin: None,
         customer_key: None,
+        workspace_key: None,
         pool: None,
     }
 }

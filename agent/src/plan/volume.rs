@@ -29,7 +29,11 @@ pub(super) fn missing_key(input: PlanInput<'_>, mut volumes: impl Iterator<Item 
     let volume = &input.ledger.volumes.get(&uid)?.volume;
     let name =
         volume.origin.as_ref().and_then(|origin| origin.reference.rsplit('/').next()).unwrap_or("VOLUME");
-    Some(if volume.customer_key.is_some() { Obstacle::Locked(name.to_owned()) } else { Obstacle::KeyMissing })
+    Some(match (&volume.customer_key, volume.workspace_key) {
+        (Some(_), _) => Obstacle::Locked(name.to_owned()),
+        (None, Some(_)) => Obstacle::WorkspaceKeyMissing,
+        (None, None) => Obstacle::KeyMissing,
+    })
 }
 
 fn steps(input: PlanInput<'_>, volume: &Volume) -> ObjectPlan {

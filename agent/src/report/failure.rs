@@ -94,6 +94,11 @@ pub fn of_obstacle(obstacle: &Obstacle) -> Failure {
             ),
             "the tenant holds the key, and must provide it again after each agent restart",
         ),
+        Obstacle::WorkspaceKeyMissing => failure(
+            LOCKED,
+            "The volume is waiting for its workspace key.",
+            "the leader sends the key once its key service has unwrapped it",
+        ),
         Obstacle::Volumes(volumes) => failure(
             "VolumeUnavailable",
             "A volume of the instance is not ready yet.",

@@ -97,6 +97,7 @@ impl MockBackupService {
             .await
             .unwrap();
         let repository = wire::Vault {
+            key_destroyed: false,
             place: Some(wire::Place {
                 place: backup_dir.display().to_string(),
                 same_disk: true,

@@ -248,6 +248,7 @@ impl DesiredGuest {
             request_id: None,
             origin: None,
             customer_key: None,
+            workspace_key: None,
             pool: None,
         };
         let pool = Some(VolumePool { name: "nas".into(), id: POOL, made: false });

@@ -246,6 +246,8 @@ fn evaluate(view: Option<&ResourceView>, goal: Goal) -> Result<Option<Progress>,
             }));
         }
         (Goal::Gone, Phase::Error) => return Err(Obstacle::NotRemoved(why())),
+        // A workspace key stays for weeks, so that its destruction can be cancelled.
+        (Goal::Gone, _) if reason.as_deref() == Some("AwaitingDestruction") => return Ok(None),
         (Goal::Gone, _) => {}
         (_, Phase::Error) if reason.as_deref() == Some("VolumeLocked") => {
             return Err(Obstacle::VolumeLocked(why()));

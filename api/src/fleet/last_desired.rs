@@ -50,6 +50,9 @@ pub struct LastVolume {
     pub encrypted: bool,
     /// Public key that identifies the customer-managed key; empty until the key is first supplied.
     pub customer_key: Option<String>,
+    /// Uid of the workspace key that encrypts the volume.
+    #[schemars(with = "Option<String>")]
+    pub workspace_key: Option<uuid::Uuid>,
     /// The storage pool that holds the volume.
     pub pool: Option<super::VolumePool>,
     /// Initial content; absent for a blank volume.

@@ -18,6 +18,8 @@ use crate::storage::backups::overdue_volumes;
 
 /// The outage after which a host is reported. A reboot or a failover is over by then.
 const HOST_OUTAGE_MS: i64 = 5 * 60_000;
+/// The outage after which a key service is reported.
+const KEY_OUTAGE_MS: i64 = 5 * 60_000;
 /// The limit on the alerts in one log entry, and on the resources of each. Further alerts follow in the next entry.
 const MAX_RAISED: usize = 20;
 const MAX_RESOURCES: usize = 200;
@@ -92,6 +94,19 @@ impl State {
             for account in of_kind(Kind::ObjectStorageAccount) {
                 let Some(amounts) = account.nearly_full() else { continue };
                 raise((EventType::QuotaWarning, account.uid), Some(affected(&account.urn, Some(amounts))));
+            }
+        }
+        for key in self.of_tenant(Kind::WorkspaceKey, tenant) {
+            let Some(detail) = key.key_detail() else { continue };
+            if detail
+                .problem
+                .as_ref()
+                .is_some_and(|problem| now.unix_ms() - problem.since.unix_ms() >= KEY_OUTAGE_MS)
+            {
+                raise((EventType::KeyFailing, key.uid), Some(affected(&key.urn, None)));
+            }
+            if let Some(at) = detail.destroy_at {
+                raise((EventType::KeyDestruction, key.uid), Some(affected(&key.urn, Some(at.to_string()))));
             }
         }
         for certificate in of_kind(Kind::Certificate) {

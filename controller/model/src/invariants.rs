@@ -200,6 +200,7 @@ impl State {
                 || !object.snapshot_volumes().is_empty()
                 || self.managed_by(urn).next().is_some()
                 || object.account_detail().is_some() && self.object_gateway().is_some()
+                || object.has_wrapping_key()
                 || object.is_in_target();
             assert!(held, "{urn} is being deleted and nothing blocks its removal");
         }

@@ -58,12 +58,12 @@ pub use self::core::command::{
     CompareCommand, DeleteCommand, DigestCommand, EnrolCommand, ExpectedVersion, ExpireCommand,
     ExpiredObject, FailoverCommand, FailoverStep, FetchedKit, FillCommand, FoundCommand, HostAction,
     HostAddressesCommand, HostCommand, HostName, HostSeen, InstanceCommand, InstanceReport, InventoryItem,
-    InventoryKind, MigrationCommand, MigrationEvent, MigrationReport, MovedVolume, NotificationCommand,
-    NotificationStep, ObjectReport, ObjectStorageCommand, ObjectStorageEvent, OrphanAction, OrphanCommand,
-    PlaceCommand, PowerAction, PowerCommand, PutCommand, RecoveryCommand, RecoveryState, RedeemCommand,
-    RefusedCall, ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, ResumeCommand, RevertCommand,
-    ScheduleCommand, SnapshotsReport, StoredControlPlane, TakenSnapshot, TokenUse, UnlockCommand,
-    UpgradeCommand, VolumeReport, WindDownCommand,
+    InventoryKind, KeyCommand, KeyEvent, MigrationCommand, MigrationEvent, MigrationReport, MovedVolume,
+    NotificationCommand, NotificationStep, ObjectReport, ObjectStorageCommand, ObjectStorageEvent,
+    OrphanAction, OrphanCommand, PlaceCommand, PowerAction, PowerCommand, PutCommand, RecoveryCommand,
+    RecoveryState, RedeemCommand, RefusedCall, ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand,
+    ResumeCommand, RevertCommand, ScheduleCommand, SnapshotsReport, StoredControlPlane, TakenSnapshot,
+    TokenUse, UnlockCommand, UpgradeCommand, VolumeReport, WindDownCommand,
 };
 pub use self::core::conflicts;
 pub use self::core::envelope::{DecodeError, ENVELOPE_FORMAT, Envelope};
@@ -76,15 +76,15 @@ pub use self::core::object::{
     DrainDetail, EncryptedUpload, EndpointRollout, EngineSettings, EventType, Failure, Fence, FenceObstacle,
     GatewayReport, GuestImpact, Hardware, HardwareDisk, HardwareNic, HostAddresses, HostAssignment,
     HostCredential, HostDetail, ImageCapture, ImageDetail, ImageDownload, ImportedIdentity, ImportedTpm,
-    IncomingPlacement, InstanceDetail, InstanceSettings, InternetAccess, IssuedCertificate, Layout, Mac,
-    MachineType, MeteredPeriod, Meters, MigrationDetail, MigrationMember, MigrationTraits, ModelDetail,
-    ModelFootprint, NatGatewayDetail, NicDetail, Object, ObservedState, OffCause, OpenInterval,
-    OrderChallenges, OrderFailure, Owner, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize,
-    Placement, Preflight, Proof, ProxyState, PublicIpDetail, ReadError, RefusedBackups, RescueMode,
-    RescueSystem, RestoredFrom, RetainedCertificate, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp,
-    ScheduleDetail, ServedCertificate, ServiceDetail, ServiceReport, ServiceState, SessionDetail,
-    SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel, StoredPasskey,
-    TargetDetail, UserDetail, VolumeBackups, VolumeDetail,
+    IncomingPlacement, InstanceDetail, InstanceSettings, InternetAccess, IssuedCertificate, KeyCondition,
+    KeyDetail, KeyProblem, Layout, Mac, MachineType, MeteredPeriod, Meters, MigrationDetail, MigrationMember,
+    MigrationTraits, ModelDetail, ModelFootprint, NatGatewayDetail, NicDetail, Object, ObservedState,
+    OffCause, OpenInterval, OrderChallenges, OrderFailure, Owner, PendingBootVolume, PendingChange,
+    PendingDataVolume, PendingSize, Placement, Preflight, Proof, ProxyState, PublicIpDetail, ReadError,
+    RefusedBackups, RescueMode, RescueSystem, RestoredFrom, RetainedCertificate, SavedGroup, SavedMetadata,
+    SavedNic, SavedPublicIp, ScheduleDetail, ServedCertificate, ServiceDetail, ServiceReport, ServiceState,
+    SessionDetail, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel,
+    StoredPasskey, TargetDetail, UserDetail, VolumeBackups, VolumeDetail, WrappedKey,
 };
 #[cfg(feature = "planted")]
 pub use self::core::planted::plant;

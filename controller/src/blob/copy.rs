@@ -14,6 +14,7 @@ use tonic::{Status, Streaming};
 use uuid::Uuid;
 
 use super::{Blobs, ExpectedBlob, server};
+use crate::pki::DataKey;
 use crate::replica::propose_as_system;
 
 /// Idle timeout for a host's transfer.
@@ -37,12 +38,12 @@ impl Blobs {
         if blob.format != BlobFormat::Qcow2 {
             return Err(Status::invalid_argument("a copy must be in qcow2 format"));
         }
-        let (size_bytes, is_encrypted) = self.requested_copy(&host, volume, copy.epoch, image)?;
+        let (size_bytes, encrypt_for) = self.requested_copy(&host, volume, copy.epoch, image)?;
         let expected = ExpectedBlob {
             // Allowance for the image's tables, which take far less than 1 % of the disk.
             limit_bytes: size_bytes + size_bytes / 100 + (64 << 20),
             virtual_limit_bytes: size_bytes,
-            encrypt_for: is_encrypted.then_some(image),
+            encrypt_for,
             ..ExpectedBlob::exactly(name, &blob)
         };
         // Receive the data even if the blob exists: naming a digest must not give access to it.
@@ -64,14 +65,14 @@ impl Blobs {
         }
     }
 
-    /// Returns the size of the volume that `host` was asked to copy for this image, and whether it is encrypted.
+    /// Returns the size of the volume that `host` was asked to copy for this image, and the key if it is encrypted.
     fn requested_copy(
         &self,
         host: &str,
         volume: Uuid,
         epoch: u64,
         image: Uuid,
-    ) -> Result<(u64, bool), Status> {
+    ) -> Result<(u64, Option<DataKey>), Status> {
         let state = self.inner.replica.state();
         let found = state.by_uid(volume).and_then(|volume| {
             let placement = volume.placement()?;
@@ -80,7 +81,9 @@ impl Blobs {
             };
             let is_requested = detail.capture.as_ref()?.image == image;
             let is_on_host = *placement.host == *host && placement.epoch == epoch;
-            (is_requested && is_on_host).then_some((u64::from(spec.size_gb) << 30, detail.encrypted))
+            let key = DataKey { id: image, workspace_key: detail.workspace_key };
+            (is_requested && is_on_host)
+                .then_some((u64::from(spec.size_gb) << 30, detail.encrypted.then_some(key)))
         });
         found.ok_or_else(|| {
             Status::permission_denied("this image copy was not requested, or is no longer needed")

@@ -9,6 +9,7 @@ use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 use std::thread;
 
+use crate::pki::DataKey;
 use aws_lc_rs::digest;
 use bytes::Bytes;
 use rempart_api::inference::ModelFile;
@@ -19,7 +20,6 @@ use rempart_image_format::{
 use rempart_model::{EncryptedUpload, ModelFootprint, StoredModel};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use uuid::Uuid;
 
 use super::gguf::{self, GgufError};
 use super::luks::{LuksContainer, LuksEncryptor};
@@ -46,8 +46,8 @@ pub struct ExpectedBlob {
     pub virtual_size_bytes: Option<u64>,
     /// Maximum virtual disk size.
     pub virtual_limit_bytes: u64,
-    /// The id of the key that encrypts the bytes before they are stored.
-    pub encrypt_for: Option<Uuid>,
+    /// The key that encrypts the bytes before they are stored.
+    pub encrypt_for: Option<DataKey>,
     /// The kind of data.
     pub content: BlobContent,
 }
@@ -273,7 +273,9 @@ fn write(
     let (sha256, format) = (name.sha256(), name.format());
     let plaintext = BlobSpec { sha256, format, size_bytes, virtual_size_bytes };
     let (blob, encrypted) = match ciphertext.zip(expected.encrypt_for) {
-        Some((ciphertext, key_id)) => (ciphertext, Some(Box::new(EncryptedUpload { key_id, plaintext }))),
+        Some((ciphertext, DataKey { id: key_id, workspace_key })) => {
+            (ciphertext, Some(Box::new(EncryptedUpload { key_id, plaintext, workspace_key })))
+        }
         None => (plaintext, None),
     };
     Ok(StoredBlob { blob, encrypted, model })

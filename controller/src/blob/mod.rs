@@ -39,7 +39,7 @@ pub use incoming::{BlobContent, ExpectedBlob, IncomingBlob};
 pub use name::BlobName;
 pub use outgoing::{ExportError, OutgoingBlob};
 
-use crate::pki::Peers;
+use crate::pki::{Keyring, Peers};
 use crate::raft::Node;
 use crate::replica::Replica;
 use crate::service::Service;
@@ -84,6 +84,9 @@ pub enum BlobError {
     /// The data ended early.
     #[error("the data is truncated")]
     CutShort,
+    /// The workspace key for the data is not usable, or this controller has not unwrapped it.
+    #[error("the workspace key is not available")]
+    KeyUnavailable,
     /// Not enough free space.
     #[error("not enough free space for blobs in {dir}: {free_bytes} bytes are free and {floor_bytes} are reserved; free up \
         space there, or delete unused volumes and images", dir = dir.display())]
@@ -134,6 +137,7 @@ struct Inner {
     replica: Replica,
     node: Node,
     service: Service,
+    keyring: Keyring,
     grace: Duration,
     /// The reconciler's record of missing and unreferenced blobs.
     reconciler: Mutex<reconciler::ReconcilerState>,
@@ -154,6 +158,7 @@ impl Blobs {
         replica: Replica,
         node: Node,
         service: Service,
+        keyring: Keyring,
     ) -> Result<Blobs, BlobError> {
         let BlobSettings { dir, floor_bytes, grace } = settings;
         let store = Arc::new(BlobStore::open(dir, floor_bytes)?);
@@ -164,6 +169,7 @@ impl Blobs {
                 replica,
                 node,
                 service,
+                keyring,
                 grace,
                 reconciler: Mutex::default(),
                 last_requested: Mutex::default(),
@@ -193,10 +199,13 @@ impl Blobs {
     /// Starts receiving a blob.
     ///
     /// # Errors
-    /// [`BlobError::Full`], or [`BlobError::Io`].
+    /// [`BlobError::KeyUnavailable`], [`BlobError::Full`], or [`BlobError::Io`].
     pub async fn begin(&self, expected: ExpectedBlob) -> Result<IncomingBlob, BlobError> {
         self.extend_grace(expected.name);
-        let key = expected.encrypt_for.map(|key_id| self.inner.service.upload_key(key_id));
+        let key = |name| {
+            self.inner.keyring.data_key(&self.inner.replica.state(), name).ok_or(BlobError::KeyUnavailable)
+        };
+        let key = expected.encrypt_for.map(key).transpose()?;
         IncomingBlob::begin(self.inner.store.clone(), expected, key).await
     }
 

@@ -49,6 +49,9 @@ pub enum ExportError {
     /// This replica has not fetched the blob from a peer yet.
     #[error("is not available on this controller yet; try again later")]
     Unavailable,
+    /// Its workspace key is not usable, or this replica has not unwrapped it.
+    #[error("has a workspace key that is not available; the status of the key says why")]
+    KeyUnavailable,
 }
 
 impl Blobs {
@@ -81,7 +84,8 @@ impl Blobs {
         };
         let file = Arc::new(self.inner.store.read(name).map_err(unreadable)?);
         if let Some(upload) = encrypted {
-            let key = self.inner.service.upload_key(upload.key_id);
+            let key =
+                self.inner.keyring.data_key(&state, (&**upload).into()).ok_or(ExportError::KeyUnavailable)?;
             let container = LuksContainer::new(key, &upload.plaintext.sha256).map_err(unreadable)?;
             return Ok(OutgoingBlob {
                 blob: Arc::new(upload.plaintext.clone()),

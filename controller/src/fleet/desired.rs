@@ -102,6 +102,12 @@ pub(super) fn policy_update(
     Ok((desired != empty_message(&state)).then_some(desired))
 }
 
+/// Returns the resources on the host whose desired state has keys that derive from a workspace key.
+pub(super) fn users_of_workspace_keys(state: &State, host: &str) -> BTreeSet<Urn> {
+    let users = state.on_host(host).filter(|object| !object.workspace_keys().is_empty());
+    users.flat_map(|user| state.referrers(&user.urn).chain([user])).map(|user| user.urn.clone()).collect()
+}
+
 /// Returns the orders to remove the instances that an undone recovery has taken from the host; `None` if no object has left the
 /// host without a migration. If the session ends before they arrive, the stopped domains become orphans.
 pub(super) fn departures(
@@ -209,12 +215,14 @@ fn compile<'a>(
             None => sent.forget(&object.urn),
             Some(DesiredObject::Instance(instance)) if object.manager().is_some() => {
                 let service = services::desired(fleet, state, &object)?;
-                let instance = Instance { service, ..wire::instance(*instance, &fleet.inner.sealer) };
+                let instance = Instance { service, ..wire::instance(*instance, state, &fleet.inner.keyring) };
                 desired
                     .instances
                     .extend(Some(instance).filter(|new| sent.changed(&object.urn, &new.encode_to_vec())));
             }
-            wanted => push_object(fleet, &mut desired, wanted, |encoded| sent.changed(&object.urn, encoded)),
+            wanted => {
+                push_object(fleet, state, &mut desired, wanted, |encoded| sent.changed(&object.urn, encoded))
+            }
         }
     }
     Ok(desired)
@@ -223,6 +231,7 @@ fn compile<'a>(
 /// Adds an object to a message, if `is_new` holds for its encoded form.
 pub(super) fn push_object(
     fleet: &Fleet,
+    state: &State,
     message: &mut Desired,
     object: Option<DesiredObject>,
     is_new: impl FnOnce(&[u8]) -> bool,
@@ -230,12 +239,13 @@ pub(super) fn push_object(
     match object {
         Some(DesiredObject::Volume(volume)) => {
             message.volumes.extend(
-                Some(wire::volume(volume, &fleet.inner.sealer)).filter(|new| is_new(&new.encode_to_vec())),
+                Some(wire::volume(volume, state, &fleet.inner.keyring))
+                    .filter(|new| is_new(&new.encode_to_vec())),
             );
         }
         Some(DesiredObject::Instance(instance)) => {
             message.instances.extend(
-                Some(wire::instance(*instance, &fleet.inner.sealer))
+                Some(wire::instance(*instance, state, &fleet.inner.keyring))
                     .filter(|new| is_new(&new.encode_to_vec())),
             );
         }

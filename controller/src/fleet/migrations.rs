@@ -29,7 +29,7 @@ fn message(
         for object in detail.members.iter().filter_map(|member| state.by_uid(member.uid)) {
             let object =
                 fleet.inner.sealer.open(object).map_err(|closed| Status::internal(closed.to_string()))?;
-            push_object(fleet, &mut incoming, state.desired_on_target(&object), |_| true);
+            push_object(fleet, state, &mut incoming, state.desired_on_target(&object), |_| true);
         }
     }
     let member = |member: &MigrationMember| proto::MigrationMember {

@@ -43,7 +43,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status, Streaming};
 
-use crate::pki::Sealer;
+use crate::pki::{Keyring, Sealer};
 use crate::raft::Node;
 use crate::replica::Replica;
 use session::AgentSender;
@@ -68,6 +68,7 @@ struct Inner {
     node: Node,
     replica: Replica,
     sealer: Arc<Sealer>,
+    keyring: Keyring,
     dead_host_time: DeadHostTime,
     /// Host to its newest session here.
     sessions: Mutex<BTreeMap<String, NewestSession>>,
@@ -92,12 +93,13 @@ struct NewestSession {
 
 impl Fleet {
     /// Creates a fleet without sessions.
-    pub fn new(node: Node, replica: Replica, sealer: Arc<Sealer>, dead_host_time: DeadHostTime) -> Fleet {
+    pub fn new(node: Node, replica: Replica, keyring: Keyring, dead_host_time: DeadHostTime) -> Fleet {
         Fleet {
             inner: Arc::new(Inner {
                 node,
                 replica,
-                sealer,
+                sealer: keyring.root().clone(),
+                keyring,
                 dead_host_time,
                 sessions: Mutex::default(),
                 ended_sessions: AtomicU64::new(0),

@@ -27,6 +27,7 @@ use super::addresses::ReportedAddresses;
 use super::balancers::ReportedHealth;
 use super::desired::{
     delta, departures, empty_message, full_state, inventory_request, orders, policy_update, stamp,
+    users_of_workspace_keys,
 };
 use super::in_flight::{InFlight, REPORTS_PER_ENTRY};
 use super::last_sent::LastSent;
@@ -145,6 +146,7 @@ async fn serve(
 
     // Listen before reading State, so that no change falls between.
     let changes = fleet.inner.replica.host_changes(host);
+    let mut keys = fleet.inner.keyring.changes();
     let state = fleet.inner.replica.state();
     let cluster_id = state.core().cluster_id.map(|id| id.to_string()).unwrap_or_default();
     let timing = fleet.dead_host_time();
@@ -223,10 +225,13 @@ async fn serve(
                 let full = full_state(fleet, &state, host, &ordered, &mut sent, &mut carried)?;
                 send(outgoing, MessageToAgent::Desired(full)).await?;
             }
-            () = changes.notified() => {
+            has_new_keys = next_change(changes.notified(), &mut keys) => {
                 let mut changed = changes.take();
                 health.invalidate();
                 let state = fleet.inner.replica.state();
+                if has_new_keys {
+                    changed.extend(users_of_workspace_keys(&state, host));
+                }
                 // Revoking or re-enrolling a host changes its object, which wakes this session.
                 crate::pki::check_caller(&state, certificate, tonic::Code::PermissionDenied)?;
                 // The host was marked unreachable just before this session began, and the session's start needed no entry. Or the
@@ -274,6 +279,15 @@ async fn serve(
         if !open.is_newest() {
             return Ok("replaced by a newer session of the same host");
         }
+    }
+}
+
+/// Waits for a change of the host's objects or of the available workspace keys, and returns whether it is the latter.
+async fn next_change(objects: impl Future<Output = ()>, keys: &mut tokio::sync::watch::Receiver<()>) -> bool {
+    tokio::select! {
+        biased;
+        Ok(()) = keys.changed() => true,
+        () = objects => false,
     }
 }
 

@@ -28,7 +28,8 @@ use rempart_proto::agent::v1 as proto;
 use tonic::Status;
 use uuid::Uuid;
 
-use crate::pki::Sealer;
+use crate::pki::{Keyring, Sealer};
+use rempart_model::State;
 
 pub(super) use instance::instance;
 
@@ -208,6 +209,10 @@ fn last_volume(volume: proto::Volume) -> Option<LastDesired> {
         boot: origin.and_then(|origin| boot(origin.firmware())),
         encrypted: volume.encryption.is_some(),
         pool: volume.pool.as_ref().map(volume_pool),
+        workspace_key: volume
+            .encryption
+            .as_ref()
+            .and_then(|encryption| uid(&encryption.workspace_key_uid).ok()),
         customer_key: volume
             .encryption
             .and_then(|encryption| encryption.customer_key)
@@ -274,11 +279,14 @@ fn image_format(format: BlobFormat) -> proto::ImageFormat {
 }
 
 /// Converts the desired state of a volume, and adds the keys that its host needs.
-pub(super) fn volume(volume: DesiredVolume, sealer: &Sealer) -> proto::Volume {
-    let key = volume.customer_key.is_none().then(|| sealer.volume_key(volume.uid));
+pub(super) fn volume(volume: DesiredVolume, state: &State, keyring: &Keyring) -> proto::Volume {
+    let sealer = keyring.sealer(state, volume.workspace_key);
+    let key =
+        sealer.as_ref().filter(|_| volume.customer_key.is_none()).map(|sealer| sealer.volume_key(volume.uid));
+    let tpm_key = sealer.map(|sealer| sealer.tpm_key(volume.uid).into()).unwrap_or_default();
     let container = volume.encrypted_content.as_deref();
     proto::Volume {
-        tpm: Some(tpm(&volume, sealer)),
+        tpm: Some(tpm(&volume, tpm_key, keyring.root())),
         upload: volume.upload.map(|upload| match upload {
             DesiredUpload::Open => proto::Upload::default(),
             DesiredUpload::Verifying(checksum) => proto::Upload { checksum, complete: false },
@@ -293,7 +301,12 @@ pub(super) fn volume(volume: DesiredVolume, sealer: &Sealer) -> proto::Volume {
         encryption: volume.encrypted.then(|| proto::Encryption {
             key: key.map(Vec::from).unwrap_or_default(),
             source_format: container.map(|own| image_format(own.plaintext.format)).unwrap_or_default().into(),
-            source_key: container.map(|own| sealer.volume_key(own.key_id).into()).unwrap_or_default(),
+            source_key: container
+                .and_then(|own| keyring.data_key(state, own.into()))
+                .map(Vec::from)
+                .unwrap_or_default(),
+            workspace_key_uid: uid_or_empty(volume.workspace_key),
+            key_withdrawn: volume.workspace_key.is_some_and(|key| !state.is_key_usable(key)),
             customer_key: volume.customer_key,
             in_place: volume.encrypting,
             size_bytes: volume.size_bytes,
@@ -326,12 +339,12 @@ pub(super) fn volume(volume: DesiredVolume, sealer: &Sealer) -> proto::Volume {
     }
 }
 
-fn tpm(volume: &DesiredVolume, sealer: &Sealer) -> proto::Tpm {
+fn tpm(volume: &DesiredVolume, key: Vec<u8>, sealer: &Sealer) -> proto::Tpm {
     let imported = volume.imported_tpm.as_ref();
     // If the state does not open, the host refuses to start the guest, because the TPM still counts as existing.
     let state = imported.and_then(|tpm| sealer.open_tpm_state(&volume.origin.urn, &tpm.state).ok());
     proto::Tpm {
-        key: sealer.tpm_key(volume.uid).into(),
+        key,
         exists: volume.has_tpm,
         starts_new: volume.starts_with_new_tpm,
         imported_state: state.unwrap_or_default(),

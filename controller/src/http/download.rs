@@ -122,7 +122,9 @@ pub(super) async fn read_file(context: RequestContext, mut request: HttpRequest)
             ExportError::Blank => {
                 ApiError::Coded(ErrorCode::Blank, Box::new(ConsoleError::Conflict(message).into()))
             }
-            ExportError::Unavailable => ConsoleError::Unavailable(message).into(),
+            ExportError::Unavailable | ExportError::KeyUnavailable => {
+                ConsoleError::Unavailable(message).into()
+            }
         }
     })?;
     let range = range_of_version(request.headers(), &file.blob.sha256)?;

@@ -358,6 +358,13 @@ pub(super) fn problem(error: &BlobError) -> (StatusCode, ProblemType, Message, O
                 message!("upload.truncated", "the body is truncated; nothing was stored, retry the upload");
             (StatusCode::BAD_REQUEST, invalid, why, None)
         }
+        BlobError::KeyUnavailable => {
+            let why = message!(
+                "upload.key-unavailable",
+                "the workspace key is not available; its status says why, and nothing was stored"
+            );
+            (StatusCode::SERVICE_UNAVAILABLE, internal, why, None)
+        }
         BlobError::Full { .. } => {
             let why = message!(
                 "upload.no-space",

@@ -35,7 +35,7 @@ use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
 use super::pacing::pause_after;
-use crate::pki::Sealer;
+use crate::pki::Keyring;
 use crate::raft::Node;
 use crate::replica::{Replica, propose_as_system};
 use descriptor::BackupDescriptor;
@@ -62,7 +62,7 @@ pub struct BackupDispatcher(Arc<Inner>);
 struct Inner {
     node: Node,
     replica: Replica,
-    sealer: Arc<Sealer>,
+    keyring: Keyring,
     queue: watch::Sender<Arc<JobQueue>>,
     lease_ended: Notify,
     holds: Mutex<BTreeMap<Uuid, BackupHold>>,
@@ -96,11 +96,11 @@ struct BackupHold {
 
 impl BackupDispatcher {
     /// Creates a dispatcher without assignments.
-    pub fn new(node: Node, replica: Replica, sealer: Arc<Sealer>) -> BackupDispatcher {
+    pub fn new(node: Node, replica: Replica, keyring: Keyring) -> BackupDispatcher {
         BackupDispatcher(Arc::new(Inner {
             node,
             replica,
-            sealer,
+            keyring,
             queue: watch::Sender::default(),
             lease_ended: Notify::new(),
             holds: Mutex::default(),
@@ -200,7 +200,7 @@ impl BackupDispatcher {
             let is_busy = || {
                 holds.values().flat_map(|hold| &hold.volumes).any(|volume| detail.contains_volume(*volume))
             };
-            may_overlap || !is_busy()
+            (may_overlap || !is_busy()) && descriptor::has_keys(state, &self.0.keyring, detail, job.task)
         })?;
         let object = state.by_uid(job.uid)?;
         let (volumes, lease_time) = match &object.detail {
@@ -280,22 +280,26 @@ impl BackupsRpc for BackupDispatcher {
         check_format(request.get_ref().knows_generations)?;
         let deadline = Instant::now() + LONG_POLL_TIMEOUT;
         let (mut queues, mut leadership) = (self.0.queue.subscribe(), self.0.node.leadership());
+        let mut keys = self.0.keyring.changes();
         self.release(&worker);
         loop {
             self.check_leads()?;
             let queue = queues.borrow_and_update().clone();
             let state = self.0.replica.state();
             if let Some((object, task)) = self.pick(&state, &queue, &worker) {
-                let (sealer, mut next) = (&*self.0.sealer, wire::NextResponse::default());
+                let (keyring, mut next) = (&self.0.keyring, wire::NextResponse::default());
                 match task {
-                    Some(task) => next.task = Some(BackupDescriptor::of(&state, sealer, object)?.task(task)?),
-                    None => next.probe = Some(descriptor::probe(&state, sealer, object)?),
+                    Some(task) => {
+                        next.task = Some(BackupDescriptor::of(&state, keyring, object)?.task(task)?)
+                    }
+                    None => next.probe = Some(descriptor::probe(&state, keyring.root(), object)?),
                 }
                 return Ok(Response::new(next));
             }
             drop((queue, state));
             tokio::select! {
                 Ok(()) = queues.changed() => {}
+                Ok(()) = keys.changed() => {}
                 Ok(()) = leadership.changed() => {}
                 () = tokio::time::sleep_until(deadline) => return Ok(Response::new(wire::NextResponse::default())),
             }
@@ -311,7 +315,7 @@ impl BackupsRpc for BackupDispatcher {
         let report = request.into_inner();
         let backup = uid(&report.backup_uid)?;
         let state = self.0.replica.state();
-        let event = events::event(&self.0.sealer, report.event)?;
+        let event = events::event(self.0.keyring.root(), report.event)?;
         if matches!(&event, BackupEvent::Found(found) if !is_forgotten(&state, found)) {
             return Ok(Response::new(wire::ReportResponse {}));
         }
@@ -344,7 +348,7 @@ impl BackupsRpc for BackupDispatcher {
         let not_found = || Status::not_found("the backup no longer exists");
         let backup = state.by_uid(from.backup).ok_or_else(not_found)?;
 
-        let opened = BackupDescriptor::of(&state, &self.0.sealer, backup)?.to_restore(from.volume)?;
+        let opened = BackupDescriptor::of(&state, &self.0.keyring, backup)?.to_restore(from.volume)?;
         check_format(request.knows_generations)?;
         tracing::info!(host, volume = %volume.uid, backup = %backup.uid, "host is restoring a volume");
         Ok(Response::new(opened))

@@ -304,6 +304,7 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
             rempart_model::RecoveryCommand::RequestBackup => ("back-up", "cluster".to_owned()),
             rempart_model::RecoveryCommand::Attempted(..) => return None,
         },
+        Command::WorkspaceKey(command) => (command.event.action()?, command.urn.to_string()),
         Command::Billing(BillingCommand::Tick)
         | Command::Schedule(_)
         | Command::Notification(_)

@@ -1,4 +1,4 @@
-//! Starts the tasks of [`crate::leader`]. They wait on every controller until it leads.
+//! Starts the tasks of [`crate::leader`]. They wait on every controller until it leads, except that each unwraps the workspace keys.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +17,7 @@ use crate::leader::object_accounts::AccountReconciler;
 use crate::leader::sole_copies::SoleCopies;
 use crate::leader::{audit_checkpoints, reconcile};
 use crate::object_gateway::GatewayClients;
+use crate::workspace_keys::{Custodian, KeyServices};
 
 /// Starts all of them. The control plane's backups include `explicit_settings`.
 pub(super) fn spawn(
@@ -49,6 +50,16 @@ pub(super) fn spawn(
     let accounts = AccountReconciler { node: node.clone(), replica: replica.clone(), gateways };
     background.spawn("object storage accounts", replica.once_served(accounts.run()));
     background.spawn("notifier", replica.once_served(notifier(settings, core, services).run()));
+
+    let networks = settings.workspace_keys.key_service_networks.clone();
+    let custodian = Custodian {
+        node: node.clone(),
+        replica: replica.clone(),
+        keyring: services.keyring.clone(),
+        services: KeyServices::new(core.cluster_dir.clone(), keys.sealer.clone(), networks),
+        destruction_seconds: settings.workspace_keys.key_destruction_seconds,
+    };
+    background.spawn("workspace keys", replica.once_served(custodian.run()));
 
     background.spawn("backup dispatcher", replica.once_served(services.volume_backups.clone().run()));
     let scheduler = BackupScheduler {

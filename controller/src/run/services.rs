@@ -20,7 +20,7 @@ use crate::fleet::{DeadHostTime, Fleet};
 use crate::http;
 use crate::leader::reconcile;
 use crate::leader::volume_backups::BackupDispatcher;
-use crate::pki::Enrolment;
+use crate::pki::{Enrolment, Keyring};
 use crate::service::{Observations, Service, Settings as ServiceSettings};
 use crate::statements::Statements;
 use crate::store::projection::{Health, Projection};
@@ -37,6 +37,7 @@ pub(super) struct Services {
     pub(super) relays: Relays,
     pub(super) consoles: Consoles,
     /// Settings of the REST API.
+    pub(super) keyring: Keyring,
     pub(super) http: Arc<http::HttpSettings>,
     /// Number of entries missing from the audit trail.
     pub(super) missing_history: watch::Sender<u64>,
@@ -63,10 +64,11 @@ impl Services {
     ) -> anyhow::Result<Services> {
         let Core { node, replica, keys, peers, projection, store, cluster_dir, .. } = core;
         tracing::info!(seconds = settings.dead_host_seconds, "time until a silent host is declared dead");
+        let keyring = Keyring::new(keys.sealer.clone());
         let fleet = Fleet::new(
             node.clone(),
             replica.clone(),
-            keys.sealer.clone(),
+            keyring.clone(),
             DeadHostTime(settings.dead_host_seconds),
         );
         let public_url = public_url(settings);
@@ -114,8 +116,14 @@ impl Services {
             floor_bytes: settings.blobs.blob_floor_bytes,
             grace: Duration::from_secs(settings.blobs.blob_grace_seconds),
         };
-        let blobs =
-            Blobs::open(blob_settings, peers.clone(), replica.clone(), node.clone(), service.clone())?;
+        let blobs = Blobs::open(
+            blob_settings,
+            peers.clone(),
+            replica.clone(),
+            node.clone(),
+            service.clone(),
+            keyring.clone(),
+        )?;
         let (stop, stopping) = watch::channel(false);
         let consoles = Consoles::new(
             node.clone(),
@@ -189,7 +197,8 @@ impl Services {
             authenticator,
             enrolment,
             blobs,
-            volume_backups: BackupDispatcher::new(node.clone(), replica.clone(), keys.sealer.clone()),
+            volume_backups: BackupDispatcher::new(node.clone(), replica.clone(), keyring.clone()),
+            keyring,
             consoles,
             relays: Relays::new(node.clone()),
             http,

@@ -334,9 +334,10 @@ impl Call {
             | Call::Member(_)
             | Call::Unlock { .. } => VerbSet::PUT,
             Call::Delete { .. }
-            | Call::Workflow { workflow: Workflow::Delete(_) | Workflow::PurgeAccount(_), .. } => {
-                VerbSet::DELETE
-            }
+            | Call::Workflow {
+                workflow: Workflow::Delete(_) | Workflow::PurgeAccount(_) | Workflow::DestroyKey(_),
+                ..
+            } => VerbSet::DELETE,
             // The planner checks the permission for each further change.
             Call::Workflow { .. } | Call::Batch { .. } => VerbSet::PUT,
             Call::Power { action: PowerAction::Start, .. } => VerbSet::START,

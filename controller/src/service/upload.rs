@@ -12,6 +12,7 @@ use rempart_model::{
 use uuid::Uuid;
 
 use super::{Call, Caller, Request, Service, ServiceError};
+use crate::pki::DataKey;
 
 /// A volume that accepts an upload.
 #[derive(Debug, Clone)]
@@ -20,8 +21,8 @@ pub struct UploadTarget {
     pub size_bytes: u64,
     /// Existing content. If set, it matches the declared content: the upload is a repeat.
     pub content: Option<(BlobSpec, Option<Box<EncryptedUpload>>)>,
-    /// The id of the key, if the upload must be stored encrypted.
-    pub encrypt_for: Option<Uuid>,
+    /// The key, if the upload must be stored encrypted.
+    pub encrypt_for: Option<DataKey>,
 }
 
 impl Service {
@@ -56,7 +57,7 @@ impl Service {
             if let Some(content) =
                 detail.content.as_deref().filter(|content| same(uploaded.unwrap_or(content)))
             {
-                let encrypt_for = detail.encrypted_upload.as_ref().map(|upload| upload.key_id);
+                let encrypt_for = detail.encrypted_upload.as_deref().map(DataKey::from);
                 let content = Some((content.clone(), detail.encrypted_upload.clone()));
                 return Ok(UploadTarget { size_bytes, content, encrypt_for });
             }
@@ -71,10 +72,11 @@ impl Service {
             let may_be_plain =
                 urn.tenant() == SHARED_TENANT || state.core().version < ClusterVersion::WITH_ENCRYPTED_IMAGES;
             let encrypts = detail.encrypted && !(encrypt == Some(false) && may_be_plain);
+            let id = EncryptedUpload::key_id_for(volume.uid, state.core().version);
             return Ok(UploadTarget {
                 size_bytes,
                 content: None,
-                encrypt_for: encrypts.then(|| EncryptedUpload::key_id_for(volume.uid, state.core().version)),
+                encrypt_for: encrypts.then_some(DataKey { id, workspace_key: detail.workspace_key }),
             });
         }
         Err(ServiceError::not_found(urn))
@@ -86,10 +88,5 @@ impl Service {
         let (state, urn) = (self.inner.replica.state(), request.call.urn());
         self.authorise(&state, request)?;
         state.get(urn).cloned().ok_or_else(|| ServiceError::not_found(urn))
-    }
-
-    /// Returns the key of the LUKS container with this key id.
-    pub fn upload_key(&self, key_id: Uuid) -> [u8; 32] {
-        self.inner.sealer.volume_key(key_id)
     }
 }

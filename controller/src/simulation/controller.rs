@@ -162,8 +162,9 @@ impl Controller {
             let sealer = Arc::new(Sealer::new(&[7; 32])?);
             // The controllers differ, as they do while an operator changes the setting.
             let dead_host_time = if id == 2 { DeadHostTime(7) } else { DeadHostTime::DEFAULT };
-            let fleet = (scenario == Scenario::Failovers)
-                .then(|| Fleet::new(node.clone(), replica.clone(), sealer, dead_host_time));
+            let fleet = (scenario == Scenario::Failovers).then(|| {
+                Fleet::new(node.clone(), replica.clone(), crate::pki::Keyring::new(sealer), dead_host_time)
+            });
             let reconciling =
                 reconcile::run_simulated(node.clone(), replica.clone(), fleet.clone(), founding(), 100);
             tokio::spawn(reconciling);

@@ -63,6 +63,11 @@ impl Repository {
         }
     }
 
+    /// Opens a repository whose key no longer exists, to delete backups. No index can be read, so the chunks go with the last backup.
+    pub fn without_key(store: Store) -> Repository {
+        Repository { store, marker: ChunkMac::new(&[0; 32]), recipient: crate::key::Recipient([0; 32]) }
+    }
+
     /// Reads the index of a backup.
     ///
     /// # Errors

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 pub use service::{KeyService, SettingsError};
 pub use tpm::{Tpm, TpmObject};
+pub use transit::TenantTransit;
 
 /// A failure to wrap or unwrap a key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

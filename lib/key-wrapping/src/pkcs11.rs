@@ -13,7 +13,7 @@ use cryptoki::context::{CInitializeArgs, CInitializeFlags};
 use cryptoki::error::{Error, RvError};
 use cryptoki::mechanism::Mechanism;
 use cryptoki::mechanism::aead::GcmParams;
-use cryptoki::object::{Attribute, ObjectClass};
+use cryptoki::object::{Attribute, AttributeType, ObjectClass, ObjectHandle};
 use cryptoki::session::UserType;
 use cryptoki::types::AuthPin;
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,7 @@ use crate::{Fault, child};
 /// The first argument of the child process.
 pub const COMMAND: &str = "internal-pkcs11";
 const NONCE_BYTES: usize = 12;
+const KEY_BYTES: u64 = 32;
 const TAG_BITS: u64 = 128;
 
 /// An AES key in a token, and the PIN of the token's user.
@@ -35,6 +36,9 @@ pub struct Pkcs11 {
     token: String,
     key: String,
     pin: String,
+    /// Whether several keys may have the label. They are the versions of one, and the newest has the highest id.
+    #[serde(skip)]
+    is_versioned: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -42,6 +46,8 @@ enum Operation {
     Encrypt(Vec<u8>),
     /// The nonce, followed by the ciphertext.
     Decrypt(Vec<u8>),
+    AddVersion,
+    Destroy,
 }
 
 impl Pkcs11 {
@@ -57,9 +63,21 @@ impl Pkcs11 {
         self.call(Operation::Decrypt(STANDARD.decode(wrapped).unwrap_or_default())).await
     }
 
+    pub(crate) fn with_versioned_key(self, key: String) -> Pkcs11 {
+        Pkcs11 { key, is_versioned: true, ..self }
+    }
+
+    pub(crate) async fn add_version(&self) -> Result<(), Fault> {
+        self.call(Operation::AddVersion).await.map(drop)
+    }
+
+    pub(crate) async fn destroy(&self) -> Result<(), Fault> {
+        self.call(Operation::Destroy).await.map(drop)
+    }
+
     async fn call(&self, operation: Operation) -> Result<Vec<u8>, Fault> {
         let unreadable = |error: serde_json::Error| Fault::Unavailable(error.to_string());
-        let request = serde_json::to_vec(&(self, operation)).map_err(unreadable)?;
+        let request = serde_json::to_vec(&(self, operation, self.is_versioned)).map_err(unreadable)?;
         // This path still leads to the running program after an upgrade has replaced its file.
         let output = child::run(Command::new("/proc/self/exe").arg(COMMAND), &request).await?;
         // The library may print lines of its own.
@@ -68,7 +86,7 @@ impl Pkcs11 {
         serde_json::from_slice(answer.unwrap_or_default()).map_err(unreadable)?
     }
 
-    fn perform(&self, operation: Operation) -> Result<Vec<u8>, Fault> {
+    fn perform(&self, operation: Operation, is_versioned: bool) -> Result<Vec<u8>, Fault> {
         let library = cryptoki::context::Pkcs11::new(&self.module)?;
         library.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK))?;
         let mut slots = library.get_slots_with_token()?.into_iter();
@@ -76,29 +94,64 @@ impl Pkcs11 {
             slots.find(|slot| library.get_token_info(*slot).is_ok_and(|info| info.label() == self.token));
         let slot =
             slot.ok_or_else(|| Fault::Unavailable(format!("no token has the label {}", self.token)))?;
-        let session = library.open_ro_session(slot)?;
+        let writes = matches!(operation, Operation::AddVersion | Operation::Destroy);
+        let session = if writes { library.open_rw_session(slot)? } else { library.open_ro_session(slot)? };
         session.login(UserType::User, Some(&AuthPin::from(self.pin.as_str())))?;
-        let template = [Attribute::Class(ObjectClass::SECRET_KEY), Attribute::Label(self.key.clone().into())];
-        let keys = session.find_objects(&template)?;
-        let [key] = keys[..] else {
+        let label = Attribute::Label(self.key.clone().into());
+        let keys = session.find_objects(&[Attribute::Class(ObjectClass::SECRET_KEY), label.clone()])?;
+        if !writes && (keys.is_empty() || keys.len() > 1 && !is_versioned) {
             return Err(Fault::Refused(format!(
                 "{} secret keys have the label {}, instead of one",
                 keys.len(),
                 self.key
             )));
-        };
+        }
         match operation {
             Operation::Encrypt(clear) => {
+                let version = |key: &ObjectHandle| match session
+                    .get_attributes(*key, &[AttributeType::Id])
+                    .as_deref()
+                {
+                    Ok([Attribute::Id(id)]) => id.clone(),
+                    _ => Vec::new(),
+                };
+                let newest = keys.iter().copied().max_by_key(version).unwrap_or(keys[0]);
                 // Some tokens replace the nonce with one of their own.
                 let mut nonce = [0; NONCE_BYTES];
                 session.generate_random_slice(&mut nonce)?;
-                let sealed = session.encrypt(&gcm(&mut nonce)?, key, &clear)?;
+                let sealed = session.encrypt(&gcm(&mut nonce)?, newest, &clear)?;
                 Ok([&nonce[..], &sealed].concat())
             }
             Operation::Decrypt(mut bytes) => {
                 let length = NONCE_BYTES.min(bytes.len());
                 let (nonce, sealed) = bytes.split_at_mut(length);
-                Ok(session.decrypt(&gcm(nonce)?, key, sealed)?)
+                // Only the version that has encrypted accepts the tag.
+                let mut decrypt = |key: &ObjectHandle| session.decrypt(&gcm(nonce)?, *key, sealed);
+                let other = keys[1..].iter().find_map(|key| decrypt(key).ok());
+                Ok(other.map_or_else(|| decrypt(&keys[0]), Ok)?)
+            }
+            Operation::AddVersion => {
+                let id = [self.key.as_bytes(), &(keys.len() as u64).to_be_bytes()].concat();
+                let flags = [
+                    Attribute::Token,
+                    Attribute::Private,
+                    Attribute::Sensitive,
+                    Attribute::Encrypt,
+                    Attribute::Decrypt,
+                ];
+                let mut template = Vec::from(flags.map(|flag| flag(true)));
+                template.extend([
+                    Attribute::Extractable(false),
+                    Attribute::ValueLen(KEY_BYTES.into()),
+                    Attribute::Id(id),
+                    label,
+                ]);
+                session.generate_key(&Mechanism::AesKeyGen, &template)?;
+                Ok(Vec::new())
+            }
+            Operation::Destroy => {
+                keys.into_iter().try_for_each(|key| session.destroy_object(key))?;
+                Ok(Vec::new())
             }
         }
     }
@@ -129,8 +182,9 @@ impl From<Error> for Fault {
 /// Performs the operation on the standard input, and prints its outcome.
 pub fn main() -> ExitCode {
     let answer = || -> io::Result<()> {
-        let (token, operation): (Pkcs11, Operation) = serde_json::from_reader(io::stdin())?;
-        let outcome = serde_json::to_string(&token.perform(operation))?;
+        let (token, operation, is_versioned): (Pkcs11, Operation, bool) =
+            serde_json::from_reader(io::stdin())?;
+        let outcome = serde_json::to_string(&token.perform(operation, is_versioned))?;
         writeln!(io::stdout(), "\n{COMMAND}{outcome}")
     };
     if answer().is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }

@@ -66,6 +66,51 @@ impl KeyService {
         }
     }
 
+    /// Returns the same service with another key, which this program creates, rotates and destroys.
+    #[must_use]
+    pub fn with_managed_key(self, name: String) -> KeyService {
+        match self {
+            KeyService::Transit(transit) => KeyService::Transit(transit.with_key(name)),
+            KeyService::Pkcs11(token) => KeyService::Pkcs11(token.with_versioned_key(name)),
+        }
+    }
+
+    /// Creates a managed key. If it exists, it keeps all its versions.
+    ///
+    /// # Errors
+    /// [`WrapError`].
+    pub async fn create(&self) -> Result<(), WrapError> {
+        let created = match self {
+            KeyService::Transit(transit) => transit.create().await,
+            KeyService::Pkcs11(token) => token.add_version().await,
+        };
+        created.map_err(|fault| self.failure(fault))
+    }
+
+    /// Adds a version to a managed key. That one wraps from now on, and the others still unwrap.
+    ///
+    /// # Errors
+    /// [`WrapError`].
+    pub async fn rotate(&self) -> Result<(), WrapError> {
+        let rotated = match self {
+            KeyService::Transit(transit) => transit.rotate().await,
+            KeyService::Pkcs11(token) => token.add_version().await,
+        };
+        rotated.map_err(|fault| self.failure(fault))
+    }
+
+    /// Destroys all versions of a managed key. Succeeds only if the service then says that it has no such key.
+    ///
+    /// # Errors
+    /// [`WrapError`].
+    pub async fn destroy(&self) -> Result<(), WrapError> {
+        let destroyed = match self {
+            KeyService::Transit(transit) => transit.destroy().await,
+            KeyService::Pkcs11(token) => token.destroy().await,
+        };
+        destroyed.map_err(|fault| self.failure(fault))
+    }
+
     /// Encrypts `key`.
     ///
     /// # Errors

@@ -7,18 +7,22 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use ipnet::IpNet;
 use rempart_tls_verifier::Verifier;
-use reqwest::{Client, RequestBuilder, StatusCode, Url};
+use reqwest::{Client, Method, StatusCode, Url};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::Fault;
+use crate::{Fault, KeyService};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-const TOKEN_HEADER: &str = "x-vault-token";
+/// The limits on an answer, and on a value that is taken from it. The server may be a tenant's.
+const MAX_ANSWER_BYTES: usize = 1 << 20;
+const MAX_TEXT_BYTES: usize = 4096;
+const FORBIDDEN_ADDRESS: &str = "its name must resolve to a public address";
 
 /// A transit key, and the means to log in: an AppRole, or else a client certificate.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +39,42 @@ pub struct Transit {
     ca_certificate: Option<String>,
     client_certificate: Option<String>,
     client_key: Option<String>,
+    /// Set for a tenant's server: the networks in which it may be, in addition to public addresses.
+    #[serde(skip)]
+    allowed_networks: Option<Vec<IpNet>>,
+}
+
+/// A key in a tenant's transit server. Calls to it cannot be directed into the operator's network, and follow no redirect.
+#[allow(missing_docs, reason = "the fields are the settings of the same names")]
+pub struct TenantTransit {
+    pub address: String,
+    pub key: String,
+    pub mount: Option<String>,
+    pub namespace: Option<String>,
+    pub auth_mount: Option<String>,
+    pub role_id: String,
+    pub secret_id: String,
+    pub ca_certificate: Option<String>,
+    /// The networks in which the server may be, in addition to public addresses.
+    pub allowed_networks: Vec<IpNet>,
+}
+
+impl From<TenantTransit> for KeyService {
+    fn from(settings: TenantTransit) -> KeyService {
+        KeyService::Transit(Transit {
+            address: settings.address,
+            key: settings.key,
+            mount: settings.mount,
+            namespace: settings.namespace,
+            auth_mount: settings.auth_mount,
+            role_id: Some(settings.role_id),
+            secret_id: Some(settings.secret_id),
+            ca_certificate: settings.ca_certificate,
+            client_certificate: None,
+            client_key: None,
+            allowed_networks: Some(settings.allowed_networks),
+        })
+    }
 }
 
 impl Transit {
@@ -77,6 +117,43 @@ impl Transit {
         STANDARD.decode(text).map_err(|error| Fault::Refused(error.to_string()))
     }
 
+    pub(crate) fn with_key(self, key: String) -> Transit {
+        Transit { key, ..self }
+    }
+
+    pub(crate) async fn create(&self) -> Result<(), Fault> {
+        self.logged_in(async |session| {
+            session.send(Method::POST, "create", self.name(), json!({})).await?.check()
+        })
+        .await
+    }
+
+    pub(crate) async fn rotate(&self) -> Result<(), Fault> {
+        let url = format!("{}/rotate", self.name());
+        self.logged_in(async |session| session.send(Method::POST, "rotate", url, json!({})).await?.check())
+            .await
+    }
+
+    pub(crate) async fn destroy(&self) -> Result<(), Fault> {
+        let destroy = async |session: &Session<'_>| {
+            if !session.has_key().await? {
+                return Ok(());
+            }
+            let config = format!("{}/config", self.name());
+            session
+                .send(Method::POST, "allow deletion", config, json!({ "deletion_allowed": true }))
+                .await?
+                .check()?;
+            session.send(Method::DELETE, "delete", self.name(), Value::Null).await?.check()?;
+            if session.has_key().await? {
+                Err(Fault::Unavailable("the key still exists".to_owned()))
+            } else {
+                Ok(())
+            }
+        };
+        self.logged_in(destroy).await
+    }
+
     fn url(&self, path: &str) -> String {
         format!("{}/v1/{path}", self.address.trim_end_matches('/'))
     }
@@ -86,25 +163,34 @@ impl Transit {
         self.url(&format!("{mount}/{operation}/{}", self.key))
     }
 
-    /// Logs in, runs an operation with the key, and logs out. Returns the text at the JSON pointer `field` of the answer.
+    /// Runs an operation with the key. Returns the text at the JSON pointer `field` of the answer.
     async fn call(&self, operation: &str, body: Value, field: &str) -> Result<String, Fault> {
-        let client = self.client().map_err(Fault::Refused)?;
-        let post = |url: String| match &self.namespace {
-            Some(namespace) => client.post(url).header("x-vault-namespace", namespace),
-            None => client.post(url),
-        };
+        self.logged_in(async |session| {
+            session.send(Method::POST, operation, self.key_url(operation), body).await?.text(field)
+        })
+        .await
+    }
+
+    /// Logs in, does some work, and logs out.
+    async fn logged_in<T>(
+        &self,
+        work: impl AsyncFnOnce(&Session<'_>) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let mut session =
+            Session { transit: self, client: self.client().map_err(Fault::Refused)?, token: None };
         let (method, credentials) = match &self.role_id {
             Some(role) => ("approle", json!({ "role_id": role, "secret_id": self.secret_id })),
             None => ("cert", json!({})),
         };
         let mount = self.auth_mount.as_deref().unwrap_or(method).trim_matches('/');
-        let login = post(self.url(&format!("auth/{mount}/login"))).json(&credentials);
-        let token = send("login", login, "/auth/client_token").await?;
-        let request = post(self.key_url(operation)).header(TOKEN_HEADER, &token).json(&body);
-        let answer = send(operation, request, field).await;
+        let login = session
+            .send(Method::POST, "login", self.url(&format!("auth/{mount}/login")), credentials)
+            .await?;
+        session.token = Some(login.text("/auth/client_token")?);
+        let outcome = work(&session).await;
         // The server would otherwise keep each token for a month.
-        _ = post(self.url("auth/token/revoke-self")).header(TOKEN_HEADER, &token).send().await;
-        answer
+        _ = session.send(Method::POST, "logout", self.url("auth/token/revoke-self"), json!({})).await;
+        outcome
     }
 
     fn client(&self) -> Result<Client, String> {
@@ -123,8 +209,12 @@ impl Transit {
             tls.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(own));
         }
         // A standby server redirects to the active one, which must not lead to clear text.
-        let is_https = Url::parse(&self.address).is_ok_and(|url| url.scheme() == "https");
-        let builder = Client::builder().no_proxy().https_only(is_https).timeout(TIMEOUT);
+        let url = Url::parse(&self.address).map_err(|error| format!("the address is invalid: {error}"))?;
+        let builder = match &self.allowed_networks {
+            Some(allowed) => rempart_outbound::client_for(&url, allowed, FORBIDDEN_ADDRESS)?,
+            None => Client::builder().no_proxy(),
+        };
+        let builder = builder.https_only(url.scheme() == "https").timeout(TIMEOUT);
         builder.tls_backend_preconfigured(tls).build().map_err(|error| error.to_string())
     }
 }
@@ -134,22 +224,79 @@ fn certificates(setting: &str, pem: &str) -> Result<Vec<CertificateDer<'static>>
     if all.is_empty() { Err(format!("{setting} has no certificate in PEM")) } else { Ok(all) }
 }
 
-async fn send(step: &str, request: RequestBuilder, field: &str) -> Result<String, Fault> {
-    let unavailable = |error: reqwest::Error| {
-        let causes = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
-        Fault::Unavailable(causes.last().map(ToString::to_string).unwrap_or_default())
-    };
-    let response = request.send().await.map_err(unavailable)?;
-    let status = response.status();
-    let answer: Value =
-        serde_json::from_slice(&response.bytes().await.map_err(unavailable)?).unwrap_or_default();
-    if let Some(text) = answer.pointer(field).and_then(Value::as_str) {
-        return Ok(text.to_owned());
+/// A connection to a transit server, with a token once it has logged in.
+struct Session<'a> {
+    transit: &'a Transit,
+    client: Client,
+    token: Option<String>,
+}
+
+/// The server's answer to one step.
+struct Answer {
+    step: String,
+    status: StatusCode,
+    body: Value,
+}
+
+impl Session<'_> {
+    async fn send(&self, method: Method, step: &str, url: String, body: Value) -> Result<Answer, Fault> {
+        let unavailable = |error: reqwest::Error| {
+            let causes = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
+            Fault::Unavailable(causes.last().map(ToString::to_string).unwrap_or_default())
+        };
+        let mut request = self.client.request(method, url);
+        for (name, value) in [("x-vault-namespace", &self.transit.namespace), ("x-vault-token", &self.token)]
+        {
+            if let Some(value) = value {
+                request = request.header(name, value);
+            }
+        }
+        let request = if body.is_null() { request } else { request.json(&body) };
+        let (mut response, mut bytes) = (request.send().await.map_err(unavailable)?, Vec::new());
+        while let Some(chunk) = response.chunk().await.map_err(unavailable)? {
+            bytes.extend(chunk);
+            if bytes.len() > MAX_ANSWER_BYTES {
+                return Err(Fault::Unavailable(format!("{step}: the answer is too long")));
+            }
+        }
+        Ok(Answer {
+            step: step.to_owned(),
+            status: response.status(),
+            body: serde_json::from_slice(&bytes).unwrap_or_default(),
+        })
     }
-    let why = match answer["errors"][0].as_str() {
-        Some(error) => format!("{step}: {}", Vec::from_iter(error.split_whitespace()).join(" ")),
-        None => format!("{step}: status {status} without an answer of the transit API"),
-    };
-    let is_passing = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
-    Err(if is_passing { Fault::Unavailable(why) } else { Fault::Refused(why) })
+
+    /// Returns whether the server has the key. It answers a wrong mount with status 404 too, but then names an error.
+    async fn has_key(&self) -> Result<bool, Fault> {
+        let answer = self.send(Method::GET, "read", self.transit.key_url("keys"), Value::Null).await?;
+        if answer.status == StatusCode::NOT_FOUND && answer.body["errors"] == json!([]) {
+            return Ok(false);
+        }
+        answer.text("/data/name").map(|_| true)
+    }
+}
+
+impl Answer {
+    fn text(&self, field: &str) -> Result<String, Fault> {
+        let text =
+            self.body.pointer(field).and_then(Value::as_str).filter(|text| text.len() <= MAX_TEXT_BYTES);
+        text.map(str::to_owned).ok_or_else(|| self.fault())
+    }
+
+    fn check(&self) -> Result<(), Fault> {
+        if self.status.is_success() { Ok(()) } else { Err(self.fault()) }
+    }
+
+    fn fault(&self) -> Fault {
+        let Answer { step, status, body } = self;
+        let Some(error) = body["errors"][0].as_str() else {
+            // This may be the page of a proxy during maintenance, which must not count as a refusal.
+            return Fault::Unavailable(format!(
+                "{step}: status {status} without an answer of the transit API"
+            ));
+        };
+        let why = format!("{step}: {}", Vec::from_iter(error.split_whitespace()).join(" "));
+        let is_passing = status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS;
+        if is_passing { Fault::Unavailable(why) } else { Fault::Refused(why) }
+    }
 }

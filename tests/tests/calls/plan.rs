@@ -80,8 +80,8 @@ pub(crate) fn next(rng: &mut SeededRng, state: &State, key: &str) -> Call {
     Call { caller, urn, operation, version }
 }
 
-/// Returns calls that random ones rarely amount to: the lives of an S3 account, a NAT gateway and a load balancer with all that they
-/// need, an outsider's success, a drain and a list of roles.
+/// Returns calls that random ones rarely amount to: the lives of an S3 account, a workspace key, a NAT gateway and a load balancer
+/// with all that they need, an outsider's success, a drain, and lists of roles and keys.
 pub(crate) fn rare_calls() -> Vec<Call> {
     let prerequisites = [
         (Kind::ObjectGateway, super::spec::unreachable_gateway()),
@@ -97,6 +97,7 @@ pub(crate) fn rare_calls() -> Vec<Call> {
     ];
     let services = [
         (Kind::ObjectStorageAccount, json!({})),
+        (Kind::WorkspaceKey, json!({ "workspaceRef": "workspaces/w" })),
         (Kind::NatGateway, json!({ "nicRef": "x", "publicIpRef": "x", "zone": "a" })),
         (
             Kind::LoadBalancer,
@@ -129,13 +130,15 @@ pub(crate) fn rare_calls() -> Vec<Call> {
         call(Kind::Host, Operation::Action("drain")),
         call(Kind::Host, Operation::Delete),
         call(Kind::Role, Operation::List { limit: 1000, labels: "" }),
+        call(Kind::WorkspaceKey, Operation::List { limit: 1000, labels: "" }),
+        Call { caller: OUTSIDER, ..put(&services[1]) },
     ];
     prerequisites.iter().map(put).chain(lives).chain(teardown).chain(regions).chain(others).collect()
 }
 
 /// Returns the final calls: rewrites every resource unchanged, deletes it (dependents first), and then reads one name of each kind.
 pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
-    const ORDER: [Kind; 41] = [
+    const ORDER: [Kind; 42] = [
         Kind::ObjectStorageAccount,
         Kind::ObjectGateway,
         Kind::ModelEndpoint,
@@ -158,6 +161,7 @@ pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
         Kind::Network,
         Kind::BlockStorage,
         Kind::WorkspaceQuota,
+        Kind::WorkspaceKey,
         Kind::Budget,
         Kind::NotificationChannel,
         Kind::Workspace,
@@ -299,9 +303,11 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         Kind::Tenant => &["acme", "globex", "initech", "hooli"],
         Kind::Host => &["h1", "h2"],
         Kind::ServiceAccount => &["robot", "spare"],
-        Kind::SshKey | Kind::NotificationChannel | Kind::ObjectGateway | Kind::ObjectStorageAccount => {
-            &["ada"]
-        }
+        Kind::SshKey
+        | Kind::WorkspaceKey
+        | Kind::NotificationChannel
+        | Kind::ObjectGateway
+        | Kind::ObjectStorageAccount => &["ada"],
         Kind::Session => unreachable!("it has no generic routes"),
         Kind::TokenRevocation | Kind::User => &["one", "two"],
         Kind::AddressPool => &["a1", "a2"],

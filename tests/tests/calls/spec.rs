@@ -20,6 +20,7 @@ pub(crate) fn generate(rng: &mut SeededRng, urn: &Urn, key: &str) -> Value {
             "url": rng.pick(&["https://127.0.0.1:1", "https://127.0.0.1:2", "nowhere"]),
             "signingSecret": format!("whsec_{}", "A".repeat(32)), "topics": ["backups"],
         }),
+        Kind::WorkspaceKey => json!({ "workspaceRef": "workspaces/w" }),
         Kind::Budget => {
             json!({ "amount": rng.below(3), "currency": rng.pick(&["EUR", "EUR", "EUR", "eur"]) })
         }

@@ -204,7 +204,7 @@ fn normalise(value: &Value) -> Value {
 }
 
 fn changes_by_itself(metadata: &Value) -> bool {
-    [Kind::ObjectGateway, Kind::ObjectStorageAccount, Kind::NotificationChannel]
+    [Kind::ObjectGateway, Kind::ObjectStorageAccount, Kind::NotificationChannel, Kind::WorkspaceKey]
         .iter()
         .any(|kind| metadata["kind"] == kind.info().name)
 }

@@ -1,6 +1,6 @@
 //! Tests the wrapping of the root key with real controllers, swtpm, SoftHSM and Vault.
 
-mod transit;
+pub(crate) mod transit;
 
 use std::fs;
 use std::process::Command;
@@ -8,13 +8,13 @@ use std::process::Command;
 use rempart_tests::{Cluster, Daemon, WAIT_TIMEOUT, binary, run, stdout_of, until, until_some};
 
 /// Shell scripts in the directory of a cluster, in which `key N ...` runs `root-key` on controller N.
-struct Shell {
+pub(crate) struct Shell {
     dir: std::path::PathBuf,
     environment: Vec<(&'static str, String)>,
 }
 
 impl Shell {
-    fn of(cluster: &Cluster) -> Shell {
+    pub(crate) fn of(cluster: &Cluster) -> Shell {
         let mut environment = vec![("TPM2TOOLS_TCTI", "none".to_owned())];
         environment.extend(cluster.environment.clone());
         let token = cluster.layout.token("operator").expect("a token");
@@ -35,7 +35,7 @@ impl Shell {
     }
 
     #[track_caller]
-    fn run(&self, script: &str) -> String {
+    pub(crate) fn run(&self, script: &str) -> String {
         stdout_of(&mut self.command(script)).trim().to_owned()
     }
 
@@ -45,7 +45,7 @@ impl Shell {
         assert!(output.contains(why), "{script}: {output}");
     }
 
-    async fn wait_for(&self, script: &str) {
+    pub(crate) async fn wait_for(&self, script: &str) {
         until_some(script, WAIT_TIMEOUT, || async {
             run(&mut self.command(script)).map_err(|error| error.to_string())
         })
@@ -75,7 +75,7 @@ const TAKE_TURNS: &str = r#"mkdir bin
     chmod +x bin/tool; for name in createprimary create load unseal flushcontext clear; do ln -s tool bin/tpm2_$name; done"#;
 
 /// SoftHSM reads the key as a line of text, so random bytes would sometimes cut it short.
-const SOFTHSM: &str = r#"mkdir tokens; echo "directories.tokendir = $PWD/tokens" >softhsm.conf
+pub(crate) const SOFTHSM: &str = r#"mkdir tokens; echo "directories.tokendir = $PWD/tokens" >softhsm.conf
     softhsm2-util --init-token --free --label cloud --pin 4321 --so-pin 8765
     printf %032d 7 >aes; softhsm2-util --import aes --aes --token cloud --label root --id 01 --pin 4321
     printf '[pkcs11]\nmodule = "/usr/lib/softhsm/libsofthsm2.so"\ntoken = "cloud"\nkey = "root"\npin = "4321"\n' >hsm.toml"#;

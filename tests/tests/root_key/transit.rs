@@ -1,6 +1,6 @@
 //! Stops, seals and hangs a real transit server under a cluster with a guest.
 
-use rempart_tests::{Lab, create_sku, free_port, instance, require_program, volume};
+use rempart_tests::{Daemon, Lab, create_sku, free_port, instance, require_program, volume};
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -12,8 +12,7 @@ const CERTIFICATES: &str = "for name in server client; do
         openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$name -addext subjectAltName=IP:127.0.0.1 \
             -keyout $name.key -out $name.pem
     done";
-const CONFIGURE: &str = r#"jq -r .root_token init.json >.vault-token
-    vault secrets enable transit; vault write -f transit/keys/rempart
+const CONFIGURE: &str = r#"vault secrets enable transit; vault write -f transit/keys/rempart
     echo 'path "transit/encrypt/rempart" { capabilities = ["update"] }' | tee policy | vault policy write rempart -
     vault auth enable approle; vault write auth/approle/role/rempart token_policies=rempart
     vault auth enable cert; vault write auth/cert/certs/rempart certificate=@client.pem token_policies=rempart
@@ -22,15 +21,9 @@ const CONFIGURE: &str = r#"jq -r .root_token init.json >.vault-token
     printf 'role-id = "%s"\nsecret-id = "%s"\n' $(vault read -field role_id auth/approle/role/rempart/role-id) \
         $(vault write -f -field secret_id auth/approle/role/rempart/secret-id) >>role.toml"#;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs Vault: make soak PART=root-key"]
-async fn cloud_survives_outages_of_its_transit_server() {
-    if !require_program("vault") {
-        return;
-    }
-    let mut lab = Lab::open(3).await;
-    let mut shell = Shell::of(&lab.cluster);
-    let address = format!("127.0.0.1:{}", free_port().unwrap());
+/// Starts and unseals a new server, in which the scripts of `shell` are root.
+pub(crate) async fn start(shell: &mut Shell, port: u16) -> Daemon {
+    let address = format!("127.0.0.1:{port}");
     shell
         .environment
         .extend([("VAULT_ADDR", format!("https://{address}")), ("VAULT_CACERT", "server.pem".to_owned())]);
@@ -42,7 +35,20 @@ async fn cloud_survives_outages_of_its_transit_server() {
     shell.run(CERTIFICATES);
     let vault = shell.spawn("vault", START);
     shell.wait_for("vault operator init -key-shares 1 -key-threshold 1 -format json >init.json").await;
-    shell.run(&format!("{UNSEAL}\n{CONFIGURE}\nrempart cluster recovery-kit --to kit"));
+    shell.run(&format!("{UNSEAL}; jq -r .root_token init.json >.vault-token"));
+    vault
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Vault: make soak PART=root-key"]
+async fn cloud_survives_outages_of_its_transit_server() {
+    if !require_program("vault") {
+        return;
+    }
+    let mut lab = Lab::open(3).await;
+    let mut shell = Shell::of(&lab.cluster);
+    let vault = start(&mut shell, free_port().unwrap()).await;
+    shell.run(&format!("{CONFIGURE}\nrempart cluster recovery-kit --to kit"));
 
     // A service that only encrypts, or that is not trusted, never gets to hold the key.
     shell.refuses("key 1 wrap --kit kit --key-service role.toml", "permission denied");

@@ -236,6 +236,10 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         | ("rempart.metrics", true, "model-endpoints", "/tokens") => AccessClass::WorkspaceResource,
         ("rempart.identity", false, "ssh-keys", "") => AccessClass::Catalogue,
         ("seca.authorization", false, "roles" | "role-assignments", "") => AccessClass::Administration,
+        ("rempart.storage", false, "workspace-keys", "")
+        | ("rempart.workflow", false, "workspace-keys", "/rotate" | "/destroy" | "/cancel-destruction") => {
+            AccessClass::Administration
+        }
         ("seca.storage", false, "images", "") => AccessClass::Administration,
         ("rempart.storage", false, "images", "/content") => AccessClass::Administration,
         ("seca.compute" | "seca.storage" | "seca.network", false, "skus", "") => AccessClass::Catalogue,

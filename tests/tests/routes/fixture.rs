@@ -197,6 +197,7 @@ fn sample_resources() -> Vec<(Urn, Value)> {
             tenant(Kind::NotificationChannel, ITEM),
             json!({ "url": "https://127.0.0.1:1", "signingSecret": format!("whsec_{}", "A".repeat(32)), "topics": ["backups"] }),
         ),
+        (tenant(Kind::WorkspaceKey, ITEM), json!({ "workspaceRef": "workspaces/ws" })),
         (tenant(Kind::ServiceAccount, ITEM), json!({ "keys": [] })),
         (tenant(Kind::SshKey, ITEM), json!({ "publicKey": public_key })),
         (tenant(Kind::Role, ITEM), json!({ "permissions": [permission] })),

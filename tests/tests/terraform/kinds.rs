@@ -91,6 +91,7 @@ async fn every_kind_is_imported_and_its_drift_detected() {
             Kind::BackupTarget => &["same_disk"],
             // Never shown.
             Kind::BackupBucket | Kind::ObjectGateway => &["secret_access_key"],
+            Kind::WorkspaceKey => &["secret_id"],
             // Only for uploads, which the sample is not.
             Kind::Certificate => &["certificate", "private_key"],
             // With ports or without.

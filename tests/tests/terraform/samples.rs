@@ -130,6 +130,14 @@ pub(crate) fn samples() -> Vec<Sample> {
                 "url": "https://127.0.0.1:2", "signingSecret": format!("whsec_{}", "B".repeat(32)), "topics": ["failover"], "language": "fr",
             }),
         ),
+        sample(
+            tenant(Kind::WorkspaceKey, "item"),
+            json!({ "workspaceRef": "workspaces/w", "address": "https://127.0.0.1:1", "roleId": "a", "secretId": "s" }),
+            json!({
+                "workspaceRef": "workspaces/w", "address": "https://127.0.0.1:2", "roleId": "b", "secretId": "s", "rotationDays": 90,
+                "caCertificate": "-----BEGIN CERTIFICATE-----", "mount": "m", "authMount": "a", "namespace": "n",
+            }),
+        ),
         sample(tenant(Kind::ServiceAccount, "item"), json!({}), json!({ "keys": [key] })),
         sample(
             tenant(Kind::SshKey, "item"),

@@ -25,7 +25,7 @@ const FOREIGN_KINDS: Exceptions = &[
     ),
     (
         "core",
-        "NatGateway NotificationChannel ObjectGateway ObjectStorageAccount ProviderNetwork Subnet TokenRevocation User WorkspaceQuota",
+        "NatGateway NotificationChannel ObjectGateway ObjectStorageAccount ProviderNetwork Subnet TokenRevocation User WorkspaceKey WorkspaceQuota",
     ),
     // SKUs can have a price, the variants of some items can be checked, and budgets exempt exports and the replacements of lost instances.
     ("billing", "Backup BackupTarget InstanceSku Nic PublicIp Snapshot StorageSku"),
@@ -51,7 +51,7 @@ const FOREIGN_KINDS: Exceptions = &[
     // Accounts that wait for a lost gateway end with it.
     ("apply", "ObjectGateway"),
     // These combine the features.
-    ("alerts", "BackupSchedule Budget Certificate NotificationChannel ObjectStorageAccount"),
+    ("alerts", "BackupSchedule Budget Certificate NotificationChannel ObjectStorageAccount WorkspaceKey"),
     ("audit", "Nic PublicIp SecurityGroup"),
     ("composite", "ModelEndpoint"),
     ("invariants", "AddressPool Model Network Nic PublicIp Subnet"),

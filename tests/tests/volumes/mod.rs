@@ -23,6 +23,7 @@ mod tpm;
 mod tracking;
 mod vsphere;
 mod windows;
+mod workspace_keys;
 
 use std::io::Write as _;
 use std::net::Shutdown;

@@ -54,6 +54,7 @@ const TABLE = {
   "network-load-balancer": { list: balancers("Balancers"), detail: balancers("BalancerDetail") },
   certificate: { list: balancers("Certificates"), detail: balancers("CertificateDetail") },
   "ssh-key": { list: tenant("SshKeys"), detail: null },
+  "workspace-key": { create: tenant("CreateWorkspaceKey"), cells: tenant("KEY_CELLS"), panels: tenant("WorkspaceKeyPanels"), manual: "using/workspace-keys" },
   budget: { create: tenant("CreateBudget"), cells: tenant("BUDGET_CELLS"), panels: tenant("BudgetPanels") },
   "notification-channel": { create: tenant("CreateChannel"), cells: tenant("CHANNEL_CELLS"), panels: tenant("ChannelPanels") },
   host: { list: region("Hosts"), detail: region("HostDetail") },

@@ -25,3 +25,4 @@ export { Snapshots } from "./snapshots";
 export { SshKeys } from "./ssh-keys";
 export { Volumes } from "./volumes";
 export { SignedIn, Welcome } from "./welcome";
+export { CreateWorkspaceKey, KEY_CELLS, WorkspaceKeyPanels } from "./workspace-keys";

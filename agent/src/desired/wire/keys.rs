@@ -30,3 +30,10 @@ pub fn learn_keys(message: &wire::Desired, keys: &VolumeKeys) {
         }
     }
 }
+
+/// Returns the volumes whose keys the host must forget.
+pub fn withdrawn_keys(message: &wire::Desired) -> Vec<uuid::Uuid> {
+    let is_withdrawn =
+        |volume: &&wire::Volume| volume.encryption.as_ref().is_some_and(|own| own.key_withdrawn);
+    message.volumes.iter().filter(is_withdrawn).filter_map(|volume| uid(&volume.uid).ok()).collect()
+}

@@ -39,6 +39,7 @@ fn goal_is_reached_pending_or_unreachable() {
         (Some(view("error", "off", "X", "It broke.")), Goal::Active, fails("has failed: It broke.")),
         (None, Goal::Active, fails("was deleted in the meantime")),
         (None, Goal::Gone, shows("reached")),
+        (Some(view("deleting", "off", "AwaitingDestruction", "")), Goal::Gone, shows("reached")),
         (Some(view("deleting", "off", "", "")), Goal::Gone, shows("deleting")),
         (Some(view("error", "off", "", "Held.")), Goal::Gone, fails("cannot be removed: Held.")),
         (Some(view("deleting", "off", "", "")), Goal::Active, fails("is being deleted")),

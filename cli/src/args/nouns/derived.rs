@@ -49,6 +49,7 @@ own_verbs! {
     Budget: budget,
     ObjectStorageAccount: s3.visible_alias("s3").about("Manage S3 accounts, their keys and their buckets"),
     NotificationChannel: channel.visible_alias("notification-channel"),
+    WorkspaceKey: workspace_key.about("Manage the keys that encrypt workspaces, and destroy them"),
     Nic: nic.about("Manage network interfaces"),
     NatGateway: nat_gateway.visible_alias("nat"),
     LoadBalancer: load_balancer.visible_alias("lb"),

@@ -71,6 +71,9 @@ impl Tx {
             BatchStep::AddAccessKey { urn, key, limits } => self.add_access_key(urn, key, limits.as_ref()),
             BatchStep::RevokeAccessKey { urn, key } => self.revoke_access_key(urn, key),
             BatchStep::Purge(urn) => self.purge_account(urn),
+            BatchStep::RotateKey(urn) => self.request_rotation(urn),
+            BatchStep::DestroyKey(urn) => self.destroy_key(urn),
+            BatchStep::CancelDestruction(urn) => self.cancel_destruction(urn),
             BatchStep::RevertEndpoint { urn, reason } => self.revert_endpoint(urn, reason),
             BatchStep::RollBack { urn, boot_volume } => {
                 self.restore_in_place(self.instance_for(Operation::RestoreInPlace, urn)?, boot_volume)

@@ -90,10 +90,12 @@ impl Tx {
         }
         self.update_last_backup_times(&old);
         self.rebase_dependants(&old);
-        // Removing a snapshot from this volume needs the tenant's key, which may be lost.
-        if matches!(&old.detail, Detail::Volume(volume) if volume.customer_key.is_some()) {
+        // Removing a snapshot from this volume needs its key, which may be lost or destroyed.
+        if matches!(&old.detail, Detail::Volume(volume) if volume.customer_key.is_some() || volume.workspace_key.is_some())
+        {
             self.forget_snapshots_of(&delete.urn);
         }
+        self.forget_erased_members(&old);
         self.finish_deletion(&delete.urn);
         self.revoke_grants(&delete.urn);
         if matches!(delete.urn.kind(), Kind::BackupTarget | Kind::BackupBucket) {

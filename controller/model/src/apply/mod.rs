@@ -225,6 +225,7 @@ impl Tx {
             Command::Notification(command) => self.update_channel(command),
             Command::ObjectStorage(command) => self.record_gateway_work(command),
             Command::Audit(command) => self.record_audit(command),
+            Command::WorkspaceKey(command) => self.record_key_work(command),
             Command::Recovery(command) => self.record_recovery(command),
             Command::Schedule(command) => self.record_refused_backups(command),
             Command::Place(place) => self.place(place),

@@ -34,7 +34,10 @@ impl Tx {
                 recovery.request_index = self.index;
             }
             RecoveryCommand::Attempted(target, attempt) => {
-                recovery.attempts.insert(*target, attempt.clone());
+                let earlier = recovery.attempts.insert(*target, attempt.clone());
+                if attempt.newest.is_some() && attempt.newest != earlier.and_then(|earlier| earlier.newest) {
+                    self.secure_keys(attempt.request_index);
+                }
             }
         }
         recovery.attempts.retain(|target, _| self.state.by_uid(*target).is_some());

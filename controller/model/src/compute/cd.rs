@@ -96,7 +96,8 @@ impl State {
             )));
         }
         let key_id = image.encrypted.as_ref().map(|container| container.key_id);
-        Ok(Arc::new(CdFile { blob: content.clone(), key_id }))
+        let workspace_key = image.encrypted.as_ref().and_then(|container| container.workspace_key);
+        Ok(Arc::new(CdFile { blob: content.clone(), key_id, workspace_key }))
     }
 }
 

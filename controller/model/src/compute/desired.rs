@@ -58,6 +58,8 @@ pub struct DesiredInstance {
     pub keep_seed: bool,
     /// Whether the host must encrypt the user data, the password and the serial log.
     pub is_encrypted: bool,
+    /// Uid of the boot volume's workspace key, from which the key for those is derived.
+    pub workspace_key: Option<Uuid>,
     /// The encoded UEFI variable store that the guest starts with; empty for the firmware's default.
     pub uefi_variables: String,
     /// Whether a host that has booted must ask before starting the instance, which may have been restarted elsewhere.
@@ -139,16 +141,21 @@ impl State {
             },
             fails_over,
             is_encrypted: self.is_guest_encrypted(object),
+            workspace_key: self.boot_volume_detail(object).and_then(|boot| boot.workspace_key),
             keep_seed: instance.adopted && spec.ssh_keys.is_none() && spec.user_data.is_none(),
         })
     }
 
     /// Returns whether an instance's own files on its host are encrypted, because its boot volume is.
     pub(crate) fn is_guest_encrypted(&self, instance: &Object) -> bool {
-        let Detail::Instance(detail) = &instance.detail else { return false };
-        let boot = detail.hardware.as_ref().and_then(|hardware| self.by_uid(hardware.disks.first()?.volume));
         self.core.version >= ClusterVersion::WITH_ENCRYPTED_IMAGES
-            && boot.is_some_and(|boot| matches!(&boot.detail, Detail::Volume(volume) if volume.encrypted))
+            && self.boot_volume_detail(instance).is_some_and(|boot| boot.encrypted)
+    }
+
+    fn boot_volume_detail(&self, instance: &Object) -> Option<&crate::core::object::VolumeDetail> {
+        let Detail::Instance(detail) = &instance.detail else { return None };
+        let boot = self.by_uid(detail.hardware.as_ref()?.disks.first()?.volume)?;
+        if let Detail::Volume(volume) = &boot.detail { Some(volume) } else { None }
     }
 
     /// Returns the instance's NICs; empty if its host carries no networks.

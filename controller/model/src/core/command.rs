@@ -21,6 +21,7 @@ pub(crate) mod sessions;
 mod tokens;
 pub(crate) mod tunnels;
 pub(crate) mod users;
+mod workspace_keys;
 
 use rempart_api::action::InstanceAction;
 use rempart_api::fleet::{HostReport, VolumePool};
@@ -51,6 +52,7 @@ pub use reports::{
     VolumeReport,
 };
 pub use tokens::{EnrolCommand, RedeemCommand, TokenUse};
+pub use workspace_keys::{KeyCommand, KeyEvent};
 
 /// A change of desired or observed state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -145,6 +147,8 @@ pub enum Command {
     Recovery(Box<RecoveryCommand>),
     /// Record which due backups of a schedule were refused.
     Schedule(Box<ScheduleCommand>),
+    /// Record a result of the leader's work at a key service.
+    WorkspaceKey(Box<KeyCommand>),
 }
 
 /// See [`Command::Found`].

@@ -5,6 +5,7 @@ mod channel;
 mod cpu;
 mod fence;
 mod hardware;
+mod host;
 mod image;
 mod inference;
 pub(crate) mod instance;
@@ -20,19 +21,18 @@ mod snapshot;
 mod user;
 mod volume;
 mod work;
+mod workspace_key;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use rempart_api::fleet::HostReport;
 use rempart_api::network::Cidr;
 use rempart_api::{Status, StringMap, Timestamp, Urn};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::command::OrphanAction;
-use super::command::network::{CheckResult, HealthResults, HostUplink};
+use super::command::network::HealthResults;
 use super::spec::Spec;
 use super::transition::Overdue;
 pub use backup::{
@@ -42,6 +42,7 @@ pub use channel::{AlertKey, ChannelDetail, EventType};
 pub use cpu::{CpuFeatures, CpuModel};
 pub use fence::{BlocklistEntry, CephRevocation, Fence, FenceObstacle};
 pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
+pub use host::{HostAddresses, HostCredential, HostDetail};
 pub use image::{DownloadProgress, ImageDetail, ImageDownload};
 pub use inference::{EndpointRollout, EngineSettings, ModelDetail, ModelFootprint, StoredModel};
 pub use instance::{
@@ -66,6 +67,7 @@ pub use snapshot::{CopiedFrom, SnapshotDetail, SnapshotGuest, SnapshotState, Sna
 pub use user::{StoredPasskey, UserDetail};
 pub use volume::{CustomerKey, EncryptedUpload, ImageCapture, ImportedTpm, VolumeBackups, VolumeDetail};
 pub use work::{Failure, HostAssignment, ObservedState, Placement};
+pub use workspace_key::{KeyCondition, KeyDetail, KeyProblem, WrappedKey};
 
 /// One incarnation of a resource. Also its row in Postgres (`resource.body`), so changes must be backward compatible.
 #[serde_with::skip_serializing_none]
@@ -319,6 +321,8 @@ pub enum Detail {
     Account(Box<AccountDetail>),
     /// The limits of a tenant for the items that its spec does not list. Tenants from before cluster version 7 have none.
     DefaultQuota(Box<rempart_api::tenancy::Quota>),
+    /// Detail of a workspace key.
+    WorkspaceKey(Box<KeyDetail>),
 }
 
 impl Detail {
@@ -411,88 +415,6 @@ impl<'de> Deserialize<'de> for Mac {
 pub struct PublicIpDetail {
     /// The address, from one of the operator's pools.
     pub address: IpAddr,
-}
-
-/// Internal state of a host.
-#[serde_with::skip_serializing_none]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
-#[serde(rename_all = "camelCase")]
-pub struct HostDetail {
-    /// The host's latest self-report.
-    pub report: HostReport,
-    /// Whether the agent is in contact with the leader.
-    pub reachable: bool,
-    /// Time at which `reachable` last changed; `None` if the host was never seen.
-    pub since: Option<Timestamp>,
-    /// Time at which the self-report last changed.
-    pub reported_at: Option<Timestamp>,
-    /// The key that the host's certificates must have; `None` until it has enrolled.
-    pub identity: Option<HostCredential>,
-    /// Pending operator orders for orphans on this host.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
-    pub orders: BTreeMap<Uuid, OrphanAction>,
-    /// Addresses that it uses on the external network. Empty before cluster version 4.
-    #[serde(skip_serializing_if = "HostAddresses::is_empty", default)]
-    pub addresses: HostAddresses,
-    /// Set from a drain request until the host is uncordoned.
-    pub drain: Option<Box<DrainDetail>>,
-    /// Set from the start of a failover until the host is back and has no stale guests.
-    pub fence: Option<Box<Fence>>,
-    /// The reason why the fencing of this outage makes no progress.
-    pub fence_obstacle: Option<FenceObstacle>,
-    /// Present if the spec has a BMC.
-    pub bmc: Option<rempart_api::failover::BmcStatus>,
-    /// The facts for migrations that its agent last reported.
-    #[serde(skip_serializing_if = "MigrationTraits::is_unknown", default)]
-    pub traits: MigrationTraits,
-    /// The facts about its own network that its agent last reported.
-    #[serde(skip_serializing_if = "HostUplink::is_empty", default)]
-    pub uplink: HostUplink,
-    /// The host's result in the last network check that it took part in.
-    pub network_check: Option<CheckResult>,
-}
-
-/// A host's addresses on the external network, as last reported.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
-#[serde(rename_all = "camelCase")]
-pub struct HostAddresses {
-    /// The host's own addresses.
-    pub own: BTreeSet<IpAddr>,
-    /// Gateways, resolvers, and network and broadcast addresses.
-    pub reserved: BTreeSet<IpAddr>,
-    /// Public addresses that it answers for, each with the tenant that held it at the first report; empty if none did.
-    pub public: BTreeMap<IpAddr, String>,
-}
-
-impl HostAddresses {
-    fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
-}
-
-impl HostDetail {
-    /// Returns whether the host has ever connected.
-    pub fn was_seen(&self) -> bool {
-        self.since.is_some()
-    }
-
-    /// Returns whether an operator revoked the host's identity.
-    pub fn is_revoked(&self) -> bool {
-        self.identity.as_ref().is_some_and(|identity| identity.revoked_at.is_some())
-    }
-}
-
-/// A host's credential: the holder of this key is authenticated as the host.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct HostCredential {
-    /// SHA-256 of its public key (SPKI, DER), 64 lower-case hexadecimal digits.
-    pub key_sha256: String,
-    /// Time of enrolment.
-    pub enrolled_at: Timestamp,
-    /// Time of revocation.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub revoked_at: Option<Timestamp>,
 }
 
 #[cfg(test)]

@@ -73,6 +73,7 @@ pub enum Step {
     UploadingVolume,
     UpdatingAccount,
     RemovingAccount,
+    DestroyingKey,
 }
 
 /// The party that must act for a step to end.
@@ -187,7 +188,7 @@ const MIGRATION: &[Kind] = &[Kind::Migration];
 const HOST: &[Kind] = &[Kind::Host];
 
 /// One row per step, in the order of [`Step`]. `docs/operating/deadlines.md` shows it.
-pub static STEPS: LazyLock<[StepInfo; 42]> = LazyLock::new(|| {
+pub static STEPS: LazyLock<[StepInfo; 43]> = LazyLock::new(|| {
     [
     row(Step::AwaitingHost, "awaiting-host", INSTANCE, Placement, 10 * MINUTE, Report).described(
         message!("wait.placement", "A host that can run the instance."),
@@ -416,6 +417,11 @@ pub static STEPS: LazyLock<[StepInfo; 42]> = LazyLock::new(|| {
         message!("wait.gateway-buckets", "Deletion of the account's buckets."),
         message!("wait.gateway-buckets-next", "The account is deleted after its last bucket."),
         "A purge of millions of objects takes hours",
+    ),
+    row(Step::DestroyingKey, "destroying-key", &[Kind::WorkspaceKey, Kind::Tenant], Controllers, 30 * DAY, Report).described(
+        message!("wait.key-destruction", "The end of the delay before a workspace key is destroyed."),
+        message!("wait.key-destruction-next", "The key is then destroyed, and its data is deleted."),
+        "The default delay is 21 days, and a key service that fails gets 7 more",
     ),
 ]
 });

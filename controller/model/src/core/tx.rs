@@ -232,6 +232,7 @@ impl Tx {
         let Some(object) = self.state.get(urn) else { return };
         let has_data = object.is_in_target()
             || object.account_detail().is_some()
+            || object.has_wrapping_key()
             || object.snapshot_volumes().iter().any(|member| member.state != SnapshotState::Gone);
         let used = has_data || self.state.child_count(urn) > 0 || self.state.referrers(urn).next().is_some();
         if !object.is_deleting() || used || self.state.managed_by(urn).next().is_some() {

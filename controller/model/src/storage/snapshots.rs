@@ -206,19 +206,32 @@ impl Tx {
     pub(crate) fn forget_snapshots_of(&mut self, volume: &Urn) {
         let snapshots: Vec<_> = self.state.snapshots_of(volume).map(|(object, _)| object.clone()).collect();
         let is_over = |one: &Arc<Object>| one.is_deleting() || one.urn.kind() == Kind::Backup;
-        for mut object in snapshots.into_iter().filter(is_over).map(|one| (*one).clone()) {
-            match &mut object.detail {
-                Detail::Snapshot(detail) => {
-                    let of_it = detail.volumes.iter_mut().filter(|member| member.volume == *volume);
-                    of_it.for_each(|member| member.state = SnapshotState::Gone);
-                }
-                Detail::Backup(detail) => detail.kept.retain(|member| member.volume != *volume),
-                _ => {}
+        snapshots.iter().filter(|one| is_over(one)).for_each(|one| self.forget_member(&one.urn, volume));
+    }
+
+    /// Drops the volumes whose workspace key no longer exists from a deleted snapshot or backup. Their hosts cannot open them.
+    pub(crate) fn forget_erased_members(&mut self, deleted: &Object) {
+        for member in deleted.snapshot_volumes() {
+            let keys =
+                self.state.by_uid(member.uid).map(|volume| volume.workspace_keys()).unwrap_or_default();
+            if keys.iter().any(|key| self.state.by_uid(*key).is_none()) {
+                self.forget_member(&deleted.urn, &member.volume);
             }
-            let urn = object.urn.clone();
-            self.write(object);
-            self.finish_deletion(&urn);
         }
+    }
+
+    fn forget_member(&mut self, urn: &Urn, volume: &Urn) {
+        let Some(mut object) = self.state.get(urn).map(|object| (**object).clone()) else { return };
+        match &mut object.detail {
+            Detail::Snapshot(detail) => {
+                let of_it = detail.volumes.iter_mut().filter(|member| member.volume == *volume);
+                of_it.for_each(|member| member.state = SnapshotState::Gone);
+            }
+            Detail::Backup(detail) => detail.kept.retain(|member| member.volume != *volume),
+            _ => {}
+        }
+        self.write(object);
+        self.finish_deletion(urn);
     }
 }
 

@@ -64,6 +64,12 @@ impl SpecRules for BlockStorageSpec {
         }
         tx.admit_volume(&mut object, self, put.old_spec)?;
         tx.admit_late_encryption(&mut object, self)?;
+        // A key that only the tenant holds protects more than a workspace key.
+        if let Detail::Volume(volume) = &mut object.detail
+            && volume.customer_key.is_some()
+        {
+            volume.workspace_key = None;
+        }
         let is_on_host =
             matches!(&object.detail, Detail::Volume(volume) if volume.realised_size_gb.is_some());
         Ok(if is_on_host { tx.write(object) } else { put.activate(tx, object) })
@@ -95,6 +101,8 @@ impl SpecRules for BlockStorageSpec {
         let instance = state.referrers(&object.urn).find(|user| user.urn.kind() == Kind::Instance);
         fields.set_some("attachedTo", instance.map(|instance| Reference::to_urn(&instance.urn)));
         fields.set_some("limits", state.volume_limits(object));
+        let key = object.workspace_keys().first().and_then(|uid| state.by_uid(*uid));
+        fields.set_some("keyRef", key.map(|key| Reference::to_urn(&key.urn)));
     }
 
     fn own_status(&self, object: &Object, fields: &mut StatusFields) {

@@ -140,10 +140,13 @@ fn populated() -> (World, Vec<Urn>) {
     let budget = Urn::in_tenant(Kind::Budget, "t1", "b");
     world.created(&budget, json!({"amount": 100, "currency": "EUR"}));
     world.created(&channel("mail"), json!({"email": "a@example.eu"}));
+    let key = Urn::in_tenant(Kind::WorkspaceKey, "t1", "k");
+    world.created(&key, json!({"workspaceRef": "workspaces/w1"}));
     world.connect_gateway();
     world.created(&s3_account(), json!({}));
     world.gateway_event(&s3_account(), crate::ObjectStorageEvent::Applied(Default::default())).unwrap();
     urns.extend([
+        key,
         office,
         prices,
         budget,
@@ -258,6 +261,7 @@ fn every_status_matches_its_api_type() {
             Kind::NotificationChannel => {
                 status_round_trip::<rempart_api::notification::NotificationChannelStatus>(&view)
             }
+            Kind::WorkspaceKey => status_round_trip::<rempart_api::workspace_key::WorkspaceKeyStatus>(&view),
             Kind::Certificate => status_round_trip::<rempart_api::certificate::CertificateStatus>(&view),
             Kind::SshKey => status_round_trip::<rempart_api::ssh_key::SshKeyStatus>(&view),
             Kind::Snapshot => status_round_trip::<SnapshotStatus>(&view),

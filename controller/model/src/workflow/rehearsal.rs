@@ -30,7 +30,7 @@ impl Rehearsal for Planner<'_> {
             }
         }
         let action = match &step {
-            BatchStep::Delete(_) | BatchStep::Purge(_) => ChangeAction::Delete,
+            BatchStep::Delete(_) | BatchStep::Purge(_) | BatchStep::DestroyKey(_) => ChangeAction::Delete,
             BatchStep::Start(_) => ChangeAction::Start,
             _ if existed => ChangeAction::Update,
             _ => ChangeAction::Create,

@@ -77,6 +77,7 @@ labels!(command_label, COMMANDS, Command {
     Audit => "audit",
     Recovery => "recovery",
     Schedule => "schedule",
+    WorkspaceKey => "workspace-key",
     Notification => "notification",
     ObjectStorage => "object-storage",
     Member => "member",
@@ -129,6 +130,7 @@ labels!(spec_label, SPECS, Spec {
     ObjectGateway => "object-gateway",
     ObjectStorageAccount => "object-storage-account",
     Session => "session",
+    WorkspaceKey => "workspace-key",
 });
 
 fn label(envelope: &Envelope) -> String {
@@ -452,6 +454,7 @@ fn samples() -> Vec<Envelope> {
         .chain([crate::audit::bucket()])
         .chain(crate::object_storage::limited_keys())
         .chain([crate::images::encrypted_capture()])
+        .chain(crate::workspace_keys::commands())
         .map(envelope)
         .collect()
 }
@@ -513,7 +516,11 @@ fn token() -> TokenUse {
 }
 
 pub(crate) fn encrypted_upload() -> Box<rempart_model::EncryptedUpload> {
-    Box::new(rempart_model::EncryptedUpload { key_id: uuid(5), plaintext: blob(BlobFormat::Qcow2) })
+    Box::new(rempart_model::EncryptedUpload {
+        key_id: uuid(5),
+        workspace_key: None,
+        plaintext: blob(BlobFormat::Qcow2),
+    })
 }
 
 pub(crate) fn blob(format: BlobFormat) -> BlobSpec {
@@ -694,6 +701,7 @@ pub(crate) fn report_with_last_desired() -> HostReport {
         encrypted: false,
         content: Some(blob(BlobFormat::Qcow2)),
         customer_key: None,
+        workspace_key: None,
         pool: None,
     };
     let instance = LastInstance {

@@ -66,6 +66,7 @@ pub(crate) fn instance_with_encrypted_cd(objects: &[Object]) -> Object {
     let mut instance = objects.iter().find(|object| object.urn.kind() == Kind::Instance).unwrap().clone();
     let Detail::Instance(detail) = &mut instance.detail else { unreachable!() };
     let blob = crate::entries::blob(BlobFormat::Raw);
-    detail.cd = Some(rempart_model::CdFile { blob, key_id: Some(crate::uuid(7)) }.into());
+    detail.cd =
+        Some(rempart_model::CdFile { blob, key_id: Some(crate::uuid(7)), workspace_key: None }.into());
     instance
 }

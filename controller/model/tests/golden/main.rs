@@ -33,6 +33,7 @@ mod tpms;
 mod uploads;
 mod users;
 mod workflows;
+mod workspace_keys;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

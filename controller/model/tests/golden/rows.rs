@@ -28,6 +28,7 @@ labels!(detail_label, DETAILS, Detail {
     None => "none",
     Instance => "instance",
     Volume => "volume",
+    WorkspaceKey => "workspace-key",
     Image => "image",
     Host => "host",
     Blocks => "blocks",
@@ -247,6 +248,7 @@ fn objects() -> Vec<Object> {
                     copied_from: None,
                     backups: None,
                     customer_key: None,
+                    workspace_key: None,
                     pool: None,
                     encrypted_upload: None,
                     locked: false,
@@ -514,6 +516,7 @@ fn objects() -> Vec<Object> {
     objects.push(crate::images::encrypted_row(&objects));
     objects.push(crate::uploads::encrypting_row(&objects));
     objects.push(crate::images::instance_with_encrypted_cd(&objects));
+    objects.extend(crate::workspace_keys::rows(&objects));
     objects
 }
 
@@ -563,6 +566,7 @@ fn backup() -> BackupDetail {
             sku: reference("skus/x"),
             boot: Some(BootMode::Uefi),
             customer_key: None,
+            workspace_key: None,
             base: None,
             read_bytes: None,
             last_full_read: None,

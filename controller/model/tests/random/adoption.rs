@@ -98,6 +98,7 @@ fn leftover(uid: Uuid, desired: &DesiredObject, running: bool) -> Option<Leftove
     let (part, origin, epoch, object): (_, &ResourceOrigin, _, _) = match desired {
         DesiredObject::Volume(volume) if volume.present => {
             let last = LastVolume {
+                workspace_key: None,
                 size_gb: u32::try_from(volume.size_bytes >> 30).unwrap(),
                 source_image_ref: volume.origin.image.clone(),
                 boot: volume.origin.boot,

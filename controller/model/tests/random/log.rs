@@ -314,6 +314,7 @@ impl Log {
                 | Command::Billing(_)
                 | Command::Notification(_)
                 | Command::ObjectStorage(_)
+                | Command::WorkspaceKey(_)
                 | Command::Recovery(_)
                 | Command::Schedule(_)
                 | Command::Audit(_),

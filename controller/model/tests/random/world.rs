@@ -511,7 +511,11 @@ impl World {
                 |own| matches!(&own.detail, rempart_model::Detail::Volume(own) if own.encrypted),
             );
             let encrypted = is_encrypted.then(|| {
-                Box::new(rempart_model::EncryptedUpload { key_id: image, plaintext: content.clone() })
+                Box::new(rempart_model::EncryptedUpload {
+                    key_id: image,
+                    workspace_key: None,
+                    plaintext: content.clone(),
+                })
             });
             let _ = self.propose(Command::Capture(CaptureCommand {
                 host,

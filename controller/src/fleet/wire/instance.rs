@@ -1,16 +1,23 @@
 //! Converts the desired state of an instance, and adds the secrets that its guest needs.
 
 use rempart_api::hardware::HardwareProfile;
-use rempart_model::{CdFile, DesiredInstance, DesiredNic};
+use rempart_model::{CdFile, DesiredInstance, DesiredNic, State};
 use rempart_proto::agent::v1 as proto;
 
 use super::{blob, firmware, origin, presence, uid_or_empty};
 use crate::fleet::networks::to_strings;
-use crate::pki::Sealer;
+use crate::pki::{DataKey, Keyring};
 
-pub(in crate::fleet) fn instance(instance: DesiredInstance, sealer: &Sealer) -> proto::Instance {
+pub(in crate::fleet) fn instance(
+    instance: DesiredInstance,
+    state: &State,
+    keyring: &Keyring,
+) -> proto::Instance {
     let (hardware, windows) = (instance.hardware, instance.profile.is_windows());
     let needs_key = instance.present && (instance.is_encrypted || instance.keep_seed);
+    let key = keyring.data_key(state, DataKey { id: instance.uid, workspace_key: instance.workspace_key });
+    // Without the key, the host could only store the secrets in clear text. It keeps what it has until the key arrives.
+    let has_secrets = key.is_some();
     proto::Instance {
         uid: instance.uid.to_string(),
         generation: instance.generation,
@@ -42,16 +49,17 @@ pub(in crate::fleet) fn instance(instance: DesiredInstance, sealer: &Sealer) -> 
             cd_drives: instance
                 .cd_drives
                 .iter()
-                .map(|cd| cd.as_deref().map(|cd| cd_drive(cd, sealer)).unwrap_or_default())
+                .map(|cd| cd.as_deref().map(|cd| cd_drive(cd, state, keyring)).unwrap_or_default())
                 .collect(),
             gpus: hardware.gpus.map(|gpus| proto::GuestGpus { model: gpus.model, count: gpus.count }),
         }),
         seed: Some(proto::Seed {
-            admin_password: windows.then(|| sealer.initial_password(instance.uid, &instance.instance_id)),
+            admin_password: (windows && has_secrets)
+                .then(|| keyring.root().initial_password(instance.uid, &instance.instance_id)),
             instance_id: instance.instance_id,
             hostname: instance.hostname,
             ssh_keys: instance.ssh_keys,
-            user_data: instance.user_data,
+            user_data: if has_secrets { instance.user_data } else { String::new() },
             nics: instance.nics.iter().map(seed_nic).collect(),
         }),
         power: Some(proto::Power {
@@ -62,21 +70,23 @@ pub(in crate::fleet) fn instance(instance: DesiredInstance, sealer: &Sealer) -> 
         request_id: uid_or_empty(instance.request_id),
         origin: Some(origin(&instance.origin)),
         rescue: instance.rescue_keys.map(|ssh_keys| proto::Rescue { ssh_keys }),
-        keep_seed: instance.keep_seed,
+        keep_seed: instance.keep_seed || !has_secrets,
         encrypted: instance.is_encrypted,
-        key: if needs_key { sealer.volume_key(instance.uid).into() } else { Vec::new() },
+        key: key.filter(|_| needs_key).map(Vec::from).unwrap_or_default(),
         fails_over: instance.fails_over,
         uefi_variables: instance.uefi_variables,
         service: None,
     }
 }
 
-fn cd_drive(cd: &CdFile, sealer: &Sealer) -> proto::CdDrive {
+fn cd_drive(cd: &CdFile, state: &State, keyring: &Keyring) -> proto::CdDrive {
     let mut image = blob(&cd.blob);
     let mut key = Vec::new();
-    if let Some(key_id) = cd.key_id {
+    if let Some(id) = cd.key_id {
         image.format = proto::ImageFormat::Luks.into();
-        key = sealer.volume_key(key_id).into();
+        key.extend(
+            keyring.data_key(state, DataKey { id, workspace_key: cd.workspace_key }).into_iter().flatten(),
+        );
     }
     proto::CdDrive { image: Some(image), key }
 }

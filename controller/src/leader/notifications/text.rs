@@ -137,6 +137,14 @@ fn english(event: EventType) -> (&'static str, &'static str) {
             "S3 accounts are nearly full",
             "These S3 accounts have used most of their quota, beyond which uploads fail. Delete objects, or raise the quota.",
         ),
+        EventType::KeyFailing => (
+            "A key service fails",
+            "These workspace keys cannot be checked, so their instances may not start. The status of each key gives the cause.",
+        ),
+        EventType::KeyDestruction => (
+            "Workspace keys will be destroyed",
+            "These workspace keys will be destroyed, with their volumes and backups. You can cancel that until the given time.",
+        ),
         EventType::CertificateExpiring => (
             "Certificates expire soon",
             "These certificates expire soon. Upload renewed ones; the status of an automatic certificate says why it was not renewed.",
@@ -212,6 +220,15 @@ fn french(event: EventType) -> (&'static str, &'static str) {
         EventType::QuotaWarning => (
             "Des comptes S3 sont presque pleins",
             "Ces comptes S3 approchent de leur quota, au-delà duquel les envois échouent. Supprimez des objets ou augmentez le quota.",
+        ),
+        EventType::KeyFailing => (
+            "Un service de clés est en échec",
+            "Ces clés d’espace de travail ne peuvent pas être vérifiées, et leurs instances risquent de ne pas démarrer. L’état de \
+             chaque clé en indique la cause.",
+        ),
+        EventType::KeyDestruction => (
+            "Des clés d’espace de travail vont être détruites",
+            "Ces clés vont être détruites avec leurs volumes et leurs sauvegardes. Vous pouvez annuler jusqu’à la date indiquée.",
         ),
         EventType::CertificateExpiring => (
             "Des certificats expirent bientôt",

@@ -15,23 +15,24 @@ use uuid::Uuid;
 
 use super::record;
 use crate::backup::target::place_of;
-use crate::pki::Sealer;
+use crate::pki::{Keyring, Sealer};
 
 /// A backup with the context needed to describe it.
 pub(super) struct BackupDescriptor<'a> {
     state: &'a State,
     sealer: &'a Sealer,
+    keyring: &'a Keyring,
     backup: &'a Object,
     detail: &'a BackupDetail,
     workspace: Uuid,
 }
 
 impl<'a> BackupDescriptor<'a> {
-    pub(super) fn of(state: &'a State, sealer: &'a Sealer, backup: &'a Object) -> Result<Self, Status> {
+    pub(super) fn of(state: &'a State, keyring: &'a Keyring, backup: &'a Object) -> Result<Self, Status> {
         let Detail::Backup(detail) = &backup.detail else { return Err(internal("not a backup")) };
         let workspace = Urn::in_tenant(Kind::Workspace, backup.urn.tenant(), backup.urn.workspace());
         let workspace = state.get(&workspace).ok_or_else(|| internal("the backup has no workspace"))?.uid;
-        Ok(Self { state, sealer, backup, detail, workspace })
+        Ok(Self { state, sealer: keyring.root(), keyring, backup, detail, workspace })
     }
 
     pub(super) fn task(&self, task: BackupTask) -> Result<wire::Task, Status> {
@@ -72,9 +73,12 @@ impl<'a> BackupDescriptor<'a> {
     /// One of its volumes, with the private key unless its tenant holds that.
     pub(super) fn to_restore(&self, volume: Option<Uuid>) -> Result<wire::OpenResponse, Status> {
         let disk = self.detail.disk(volume);
+        if disk.workspace_key.is_some_and(|key| !self.state.is_key_usable(key)) {
+            return Err(key_unavailable());
+        }
         let private_key = match disk.customer_key {
             Some(_) => Vec::new(),
-            None => volume_key(&self.owner(), disk.volume_uid).map_err(internal)?.bytes().to_vec(),
+            None => volume_key(&self.owner(disk)?, disk.volume_uid).map_err(internal)?.bytes().to_vec(),
         };
         Ok(wire::OpenResponse {
             vault: Some(self.repository(disk)?),
@@ -132,27 +136,49 @@ impl<'a> BackupDescriptor<'a> {
     }
 
     fn repository(&self, disk: &BackupDisk) -> Result<wire::Vault, Status> {
+        let target = self.state.get(&self.detail.target_urn());
+        let target = target.ok_or_else(|| Status::not_found("the backup target was deleted"))?;
+        let vault = wire::Vault {
+            place: Some(place_of(self.state, self.sealer, target)?),
+            workspace_uid: self.workspace.to_string(),
+            volume_uid: disk.volume_uid.to_string(),
+            key_destroyed: disk.workspace_key.is_some_and(|key| self.state.by_uid(key).is_none()),
+            ..wire::Vault::default()
+        };
         let keys = match &disk.customer_key {
+            _ if vault.key_destroyed => return Ok(vault),
             Some(customer_key) => self
                 .sealer
                 .open_host_keys(customer_key)
                 .ok_or_else(|| internal("encrypted with another root key"))?,
-            None => host_keys(&self.owner(), disk.volume_uid).map_err(internal)?,
+            None => host_keys(&self.owner(disk)?, disk.volume_uid).map_err(internal)?,
         };
-        let target = self.state.get(&self.detail.target_urn());
-        let target = target.ok_or_else(|| Status::not_found("the backup target was deleted"))?;
-        Ok(wire::Vault {
-            place: Some(place_of(self.state, self.sealer, target)?),
-            workspace_uid: self.workspace.to_string(),
-            volume_uid: disk.volume_uid.to_string(),
-            recipient: keys.recipient.0.to_vec(),
-            secret: keys.secret.to_vec(),
-        })
+        Ok(wire::Vault { recipient: keys.recipient.0.to_vec(), secret: keys.secret.to_vec(), ..vault })
     }
 
-    fn owner(&self) -> Identity {
-        Identity::from_bytes(self.sealer.backup_key(self.workspace))
+    fn owner(&self, disk: &BackupDisk) -> Result<Identity, Status> {
+        match disk.workspace_key {
+            Some(key) => self.keyring.identity(key).ok_or_else(key_unavailable),
+            None => Ok(Identity::from_bytes(self.sealer.backup_key(self.workspace))),
+        }
     }
+}
+
+/// Returns whether the workspace keys allow a task. A removal reads no data, so it is possible before and after a destruction.
+pub(super) fn has_keys(
+    state: &State,
+    keyring: &Keyring,
+    backup: &BackupDetail,
+    task: Option<BackupTask>,
+) -> bool {
+    backup.disks().filter_map(|disk| disk.workspace_key).all(|key| match task {
+        Some(BackupTask::Remove) => keyring.identity(key).is_some() || state.by_uid(key).is_none(),
+        _ => keyring.identity(key).is_some() && state.is_key_usable(key),
+    })
+}
+
+fn key_unavailable() -> Status {
+    Status::unavailable("the workspace key of the backup is not available")
 }
 
 /// Describes the probe of a target or bucket.

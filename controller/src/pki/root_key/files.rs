@@ -178,6 +178,16 @@ impl ClusterDir {
         self.replace_root_key(seen, &root, wrapped.as_ref(), change.refuses_tpm)
     }
 
+    /// Returns the key service that wraps the root key, if there is one. Blocks.
+    pub(crate) fn key_service(&self) -> Result<Option<KeyService>, PkiError> {
+        Ok(self.service_key()?.map(|key| key.service))
+    }
+
+    /// Returns the time at which the protection of the root key was last written.
+    pub(crate) fn wrapped_at(&self) -> Option<SystemTime> {
+        self.key_files().wrapped_at
+    }
+
     /// Returns the root key under the key service, if there is one. Blocks.
     pub(in crate::pki) fn service_key(&self) -> Result<Option<ServiceKey>, PkiError> {
         if self.stored_wrapping()?.key_service.is_none() {

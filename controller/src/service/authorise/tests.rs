@@ -117,7 +117,7 @@ fn expected_permission(caller: &str, kind: Kind, scope_name: &str, operation: Op
         | Kind::Budget
         | Kind::NotificationChannel => full_access,
         Kind::SshKey => full_access || (acme && read && ![OPERATOR, NEIGHBOUR, OUTSIDER].contains(&caller)),
-        Kind::Image => planes,
+        Kind::Image | Kind::WorkspaceKey => planes,
         // The item is called `x`, which is neither `w` nor `v`; a list shows what one may see.
         Kind::Workspace => {
             planes

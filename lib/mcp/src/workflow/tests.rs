@@ -28,7 +28,8 @@ fn every_workflow_is_an_action_whose_schema_matches_its_parser() {
                     | Kind::LoadBalancer
                     | Kind::NatGateway
                     | Kind::NotificationChannel
-                    | Kind::ObjectStorageAccount]
+                    | Kind::ObjectStorageAccount
+                    | Kind::WorkspaceKey]
             )
     }) {
         let action = action_name(name);

@@ -23,6 +23,7 @@ import storage from "./storage.json";
 import upgrades from "./upgrades.json";
 import uploads from "./uploads.json";
 import workflows from "./workflows.json";
+import workspaceKeys from "./workspace-keys.json";
 
 export const messages = {
   ...quotaNouns("fr"),
@@ -48,4 +49,5 @@ export const messages = {
   ...gateway,
   ...upgrades,
   ...workflows,
+  ...workspaceKeys,
 };

@@ -59,6 +59,7 @@ impl Tx {
             | Command::Billing(_)
             | Command::Notification(_)
             | Command::ObjectStorage(_)
+            | Command::WorkspaceKey(_)
             | Command::Recovery(_)
             | Command::Schedule(_)
             | Command::Place(_)

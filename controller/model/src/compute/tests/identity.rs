@@ -136,6 +136,7 @@ fn an_encrypted_upload_becomes_no_image_and_is_dropped_once_its_volume_exists() 
     };
     let fill = |world: &mut World, volume| {
         let encrypted = Some(Box::new(EncryptedUpload {
+            workspace_key: None,
             key_id: volume,
             plaintext: blob("a", BlobFormat::Qcow2, 1 << 30),
         }));

@@ -134,6 +134,12 @@ pub enum BatchStep {
     },
     /// Deletes an object storage account with its objects.
     Purge(Urn),
+    /// Requests the rotation of a workspace key's wrapping key.
+    RotateKey(Urn),
+    /// Deletes a workspace key although data depends on it.
+    DestroyKey(Urn),
+    /// Takes the deletion of a workspace key back.
+    CancelDestruction(Urn),
 }
 
 impl BatchStep {
@@ -150,6 +156,9 @@ impl BatchStep {
             | BatchStep::AddAccessKey { urn, .. }
             | BatchStep::RevokeAccessKey { urn, .. }
             | BatchStep::Purge(urn)
+            | BatchStep::RotateKey(urn)
+            | BatchStep::DestroyKey(urn)
+            | BatchStep::CancelDestruction(urn)
             | BatchStep::Checkpoint { urn, .. }
             | BatchStep::Resize { urn, .. }
             | BatchStep::RollBack { urn, .. }
@@ -174,6 +183,9 @@ impl BatchStep {
             BatchStep::AddAccessKey { .. } => "rotate-access-key",
             BatchStep::RevokeAccessKey { .. } => "revoke-access-key",
             BatchStep::Purge(_) => "purge",
+            BatchStep::RotateKey(_) => "rotate",
+            BatchStep::DestroyKey(_) => "destroy",
+            BatchStep::CancelDestruction(_) => "cancel-destruction",
             BatchStep::ReplaceBootVolume { .. } => "rebuild",
             BatchStep::RollBack { .. } | BatchStep::RevertEndpoint { .. } => "restore",
         }

@@ -151,6 +151,8 @@ pub struct BackupDisk {
     pub encrypted: Option<bool>,
     /// Set if the tenant holds the key, which also applies to this backup.
     pub customer_key: Option<Box<CustomerKey>>,
+    /// Uid of the workspace key that decrypts this backup.
+    pub workspace_key: Option<Uuid>,
     /// Uid of the backup whose chunks it reuses.
     pub base: Option<Uuid>,
     /// Bytes that were read from the volume, if its host has reported them.
@@ -183,6 +185,7 @@ impl BackupDisk {
             boot: detail.boot,
             encrypted: (version >= ClusterVersion::WITH_INHERITED_ENCRYPTION).then_some(detail.encrypted),
             customer_key: detail.customer_key.clone(),
+            workspace_key: detail.workspace_key,
             base: None,
             read_bytes: None,
             last_full_read: None,

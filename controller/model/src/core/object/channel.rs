@@ -69,6 +69,8 @@ event_types! {
     CredentialsChanged = "credentials.changed" in Some(Topic::Credentials),
     BackupRefused = "backup.refused" in Some(Topic::Backups),
     QuotaWarning = "quota.warning" in Some(Topic::Quotas),
+    KeyFailing = "key.failing" in Some(Topic::Credentials),
+    KeyDestruction = "key.destruction-scheduled" in Some(Topic::Credentials),
 }
 
 impl EventType {

@@ -166,11 +166,13 @@ pub struct CdFile {
     pub blob: BlobSpec,
     /// The id from which the key of that container is derived.
     pub key_id: Option<Uuid>,
+    /// Uid of the workspace key from which that key is derived.
+    pub workspace_key: Option<Uuid>,
 }
 
 impl From<BlobSpec> for CdFile {
     fn from(blob: BlobSpec) -> Self {
-        Self { blob, key_id: None }
+        Self { blob, key_id: None, workspace_key: None }
     }
 }
 

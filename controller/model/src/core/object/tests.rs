@@ -31,5 +31,5 @@ fn common_objects_stay_small() {
         size_of::<VolumeDetail>(),
         size_of::<Condition>(),
     ];
-    assert_eq!(sizes, [160, 168, 272, 208, 16]);
+    assert_eq!(sizes, [160, 168, 272, 224, 16]);
 }

@@ -37,6 +37,8 @@ pub struct VolumeDetail {
     pub encrypting: bool,
     /// Set if the tenant holds the key. Otherwise the key is derived from the root key and the volume's uid.
     pub customer_key: Option<Box<CustomerKey>>,
+    /// Uid of the workspace key from which the volume's key is derived instead.
+    pub workspace_key: Option<Uuid>,
     /// Whether its host last reported that it lacks the tenant's key.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub locked: bool,
@@ -83,6 +85,9 @@ pub struct EncryptedUpload {
     pub key_id: Uuid,
     /// The file in the container.
     pub plaintext: BlobSpec,
+    /// Uid of the workspace key from which the container's key is derived; `None` for the root key.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub workspace_key: Option<Uuid>,
 }
 
 impl EncryptedUpload {

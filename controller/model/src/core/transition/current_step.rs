@@ -50,6 +50,9 @@ fn own_step(state: &State, object: &Object) -> Option<CurrentStep> {
         Detail::Backup(backup) => of_backup(object, backup),
         Detail::Migration(migration) => of_migration(&migration.progress),
         Detail::Account(_) => of_account(object),
+        Detail::WorkspaceKey(_) if object.is_deleting() => {
+            Some(CurrentStep { step: Step::DestroyingKey, ..held(object) })
+        }
         _ if object.urn.kind() == Kind::Tenant => of_tenant(state, object),
         _ => object.is_deleting().then(|| held(object)),
     }
@@ -286,7 +289,11 @@ fn of_account(object: &Object) -> Option<CurrentStep> {
 
 fn of_tenant(state: &State, object: &Object) -> Option<CurrentStep> {
     if object.is_deleting() {
-        return Some(CurrentStep { step: Step::WindingDownTenant, ..held(object) });
+        let keys =
+            state.of_tenant(Kind::WorkspaceKey, object.urn.name()).filter(|key| key.is_deleting()).count();
+        let awaits_only_keys = keys > 0 && keys as u64 == state.child_count(&object.urn);
+        let step = if awaits_only_keys { Step::DestroyingKey } else { Step::WindingDownTenant };
+        return Some(CurrentStep { step, ..held(object) });
     }
     let on = state.is_suspended(object.urn.name()) && state.sums(object.urn.name(), "").powered_on > 0;
     on.then_some(CurrentStep { step: Step::SuspendingTenant, since: object.modified_at })

@@ -114,6 +114,22 @@ fn world_in_step(step: Step) -> (World, Urn) {
             }
             s3_account()
         }
+        Step::DestroyingKey => {
+            let urn = Urn::in_tenant(Kind::WorkspaceKey, "t1", "k");
+            world.upgrade(7);
+            world.created(&urn, json!({"workspaceRef": "workspaces/w1"}));
+            let wrapped =
+                crate::WrappedKey { ciphertext: "c".into(), recipient: "r".into(), holder: "h".into() };
+            let (uid, event) = (world.get(&urn).uid, crate::KeyEvent::Created(wrapped));
+            world.done(crate::Command::WorkspaceKey(Box::new(crate::KeyCommand {
+                urn: urn.clone(),
+                uid,
+                resource_version: 1,
+                event,
+            })));
+            world.deleted(&urn);
+            urn
+        }
         Step::MaterialisingVolume => volume("boot"),
         Step::GrowingVolume => {
             world.updated(&volume("boot"), volume_spec(2));

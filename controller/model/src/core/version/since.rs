@@ -35,6 +35,9 @@ impl Command {
                     BatchStep::AddAccessKey { .. }
                     | BatchStep::RevokeAccessKey { .. }
                     | BatchStep::Purge(_) => Some(ClusterVersion::WITH_OBJECT_STORAGE),
+                    BatchStep::RotateKey(_) | BatchStep::DestroyKey(_) | BatchStep::CancelDestruction(_) => {
+                        Some(ClusterVersion::WITH_WORKSPACE_KEYS)
+                    }
                     BatchStep::RollBack { .. } => Some(ClusterVersion::WITH_RESTORES_IN_PLACE),
                     BatchStep::Put(put) | BatchStep::Create { put, .. } => Some(put.spec.since()),
                     BatchStep::Delete(_)
@@ -62,6 +65,7 @@ impl Command {
                 ClusterVersion::WITH_AUDITED_BUCKETS
             }
             Self::Audit(_) => ClusterVersion::WITH_AUDIT_TREE,
+            Self::WorkspaceKey(_) => ClusterVersion::WITH_WORKSPACE_KEYS,
             Self::Recovery(_) => ClusterVersion::WITH_RECOVERY,
             Self::Schedule(_) => ClusterVersion::WITH_WORKSPACE_SCHEDULES,
             Self::Model(model) if model.has_header_analysis() => ClusterVersion::WITH_ENDPOINT_ROLLOUTS,

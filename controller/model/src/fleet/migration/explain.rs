@@ -117,7 +117,7 @@ pub(crate) fn explain_member(state: &State, object: &Object) -> Option<Explanati
         )
     };
     let subject = state.by_uid(spec.resource.parse().ok()?)?;
-    if let Some(locked) = locked::explain_obstacle(subject) {
+    if let Some(locked) = locked::explain_obstacle(state, subject) {
         return Some(locked);
     }
     let awaiting = |message: Message, detail: Message| {

@@ -164,12 +164,23 @@ impl Tx {
             sku_ref,
             source_image_ref: volume.source_image_ref.clone().filter(|_| is_same_tenant).map(Box::new),
         };
+        if let Some(key) = volume.workspace_key
+            && self.state.by_uid(key).is_none_or(|key| key.urn.tenant() != urn.tenant())
+        {
+            return Err(Refusal::conflict(message!(
+                "key.orphan-without-key",
+                "tenant {} does not have the workspace key of {}; unless that was destroyed, restore a newer backup of the control plane",
+                urn.tenant(),
+                left.uid
+            )));
+        }
         let placement = self.adopted_placement(orphan_host, last);
         let mut object = self.new_object(urn, left.uid, spec.into(), &CREATED_PHASES);
         if let Detail::Volume(detail) = &mut object.detail {
             detail.content = volume.content.clone().map(Arc::new);
             detail.boot = volume.boot;
             detail.encrypted = volume.encrypted;
+            detail.workspace_key = volume.workspace_key;
             detail.pool = volume.pool.clone().map(Box::new);
             detail.customer_key = volume
                 .customer_key

@@ -95,7 +95,7 @@ fn explain_gathering(state: &State, instance: &Object, step: GatherStep<'_>) -> 
             return Explanation::shared("NoHost", message);
         }
         GatherStep::Blocked { volume, why } => {
-            if let Some(locked) = locked::explain_obstacle(volume) {
+            if let Some(locked) = locked::explain_obstacle(state, volume) {
                 return locked;
             }
             let message = message!(

@@ -350,7 +350,14 @@ impl Tx {
             );
             return Err(Refusal::invalid_at("/spec/sizeGB", why));
         }
-        self.state.inherit_encryption(object, self.state.was_encrypted(disk), false);
+        if disk.workspace_key.is_some_and(|key| self.state.by_uid(key).is_none()) {
+            let why = message!(
+                "key.backup-erased",
+                "the workspace key of this volume in {urn} no longer exists, so it cannot be restored"
+            );
+            return Err(Refusal::conflict(why));
+        }
+        self.state.inherit_encryption(object, self.state.was_encrypted(disk), false, disk.workspace_key);
         if let Detail::Volume(detail) = &mut object.detail {
             detail.boot = disk.boot;
             detail.has_tpm |= disk.has_tpm && !wants_new_tpm(&object.extensions);

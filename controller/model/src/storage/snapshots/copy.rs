@@ -75,7 +75,12 @@ impl Tx {
                 ),
             ));
         }
-        self.state.inherit_encryption(object, source.encrypted, source.customer_key.is_some());
+        self.state.inherit_encryption(
+            object,
+            source.encrypted,
+            source.customer_key.is_some(),
+            source.workspace_key,
+        );
         // Pooled volumes have no backing image.
         let content = source.content.clone().filter(|_| source.pool.is_none() && object.pool().is_none());
         self.assign_volume(object, &placement.host);

@@ -60,7 +60,10 @@ impl Tx {
             }
             detail.content.clone_from(&image_detail.content);
             detail.encrypted_upload.clone_from(&image_detail.encrypted);
-            detail.encrypted |= image_detail.encrypted.is_some();
+            if let Some(container) = &image_detail.encrypted {
+                detail.encrypted = true;
+                detail.workspace_key = detail.workspace_key.or(container.workspace_key);
+            }
             detail.boot = Some(spec.boot.unwrap_or_default());
         }
         if let Some(Spec::BlockStorage(old)) = old
@@ -121,10 +124,11 @@ impl Tx {
         }
         // The volume was replaced during the upload, so its key does not open the container.
         let key_ids = [object.uid, EncryptedUpload::key_id_for(object.uid, self.state.core.version)];
-        let is_replaced = fill
-            .encrypted
-            .as_ref()
-            .is_some_and(|upload| !key_ids.contains(&upload.key_id) || !detail.encrypted);
+        let is_replaced = fill.encrypted.as_ref().is_some_and(|upload| {
+            !key_ids.contains(&upload.key_id)
+                || !detail.encrypted
+                || upload.workspace_key != detail.workspace_key
+        });
         if is_replaced
             || has_source
             || detail.content.is_some()

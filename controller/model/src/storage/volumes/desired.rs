@@ -45,6 +45,8 @@ pub struct DesiredVolume {
     pub encrypting: bool,
     /// Set if the tenant holds the key: the public key that identifies it, empty until the key is first supplied.
     pub customer_key: Option<String>,
+    /// Uid of the workspace key from which the volume's keys are derived.
+    pub workspace_key: Option<Uuid>,
     /// I/O limits.
     pub limits: Option<VolumeLimits>,
     /// The volume's storage pool.
@@ -114,6 +116,7 @@ impl State {
             encrypted: volume.encrypted,
             encrypting: volume.encrypting,
             customer_key: volume.customer_key.as_ref().map(|key| key.recipient.clone()),
+            workspace_key: volume.workspace_key,
             limits: self.volume_limits(object),
             // A pooled volume that its host lacked after a restore may be in use on another host.
             pool: object.pool().filter(|_| !volume.gone).cloned(),

@@ -2,13 +2,15 @@
 //! encrypted volume. Later changes to either have no effect; only its tenant can encrypt it later (`late_encryption.rs`).
 //!
 //! Keys are not in `State`. Controllers derive each volume's key from the root key and its uid, so a restored cluster also has the
-//! keys of volumes created after its backup. Alternatively the tenant holds the key and supplies it (`storage/volumes/unlock.rs`).
+//! keys of volumes created after its backup. Alternatively the tenant holds the key and supplies it (`storage/volumes/unlock.rs`), or it
+//! derives from a workspace key (`storage/workspace_keys.rs`).
 
 use rempart_api::backup::RESTORED_FROM;
 use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::storage::{DECRYPT, ENCRYPTION, REQUIRE_ENCRYPTION};
 use rempart_api::workflow::predecessors;
 use rempart_api::{Kind, Urn};
+use uuid::Uuid;
 
 use crate::core::command::PutCommand;
 use crate::core::object::{BackupDisk, Detail, Object};
@@ -55,7 +57,9 @@ impl State {
             .filter(|_| self.core.version >= ClusterVersion::WITH_ENCRYPTION);
         let is_requested = volume.extensions.get(ENCRYPTION).is_some_and(|value| value == LUKS);
         if let Detail::Volume(detail) = &mut volume.detail {
-            detail.encrypted = matches!(mode, Some(LUKS | CUSTOMER_KEY))
+            detail.workspace_key = self.key_for(&volume.urn);
+            detail.encrypted = detail.workspace_key.is_some()
+                || matches!(mode, Some(LUKS | CUSTOMER_KEY))
                 || is_requested
                 || self.requires_encryption(&volume.urn);
             detail.customer_key = (mode == Some(CUSTOMER_KEY)).then(Box::default);
@@ -66,19 +70,27 @@ impl State {
             names.filter_map(|name| self.get(&volume.urn.with_name(name))).map(|old| &**old).collect();
         for old in replaced {
             if let Detail::Volume(old) = &old.detail {
-                self.inherit_encryption(volume, old.encrypted, old.customer_key.is_some());
+                // The old workspace key may be gone, and none of its data is copied.
+                self.inherit_encryption(volume, old.encrypted, old.customer_key.is_some(), None);
             }
         }
     }
 
     /// Gives a new volume at least the encryption of its source, unless the request asks for that of its SKU.
-    pub(crate) fn inherit_encryption(&self, volume: &mut Object, encrypted: bool, has_customer_key: bool) {
+    pub(crate) fn inherit_encryption(
+        &self,
+        volume: &mut Object,
+        encrypted: bool,
+        has_customer_key: bool,
+        workspace_key: Option<Uuid>,
+    ) {
         let is_waived = volume.extensions.get(DECRYPT).is_some_and(|value| value == "on");
         if is_waived || self.core.version < ClusterVersion::WITH_INHERITED_ENCRYPTION {
             return;
         }
         if let Detail::Volume(detail) = &mut volume.detail {
             detail.encrypted |= encrypted;
+            detail.workspace_key = detail.workspace_key.or(workspace_key);
             if has_customer_key {
                 detail.customer_key.get_or_insert_default();
             }

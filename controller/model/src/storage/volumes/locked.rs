@@ -3,6 +3,7 @@
 use crate::core::explanation::Explanation;
 use crate::core::object::{Object, SnapshotState};
 use crate::core::state::State;
+use crate::storage::workspace_keys::explain::explain_user;
 
 /// The reasons that a missing key replaces: waits that it prolongs, and hints to restart a guest that could not start again.
 const REPLACED: [&str; 10] = [
@@ -20,6 +21,13 @@ const REPLACED: [&str; 10] = [
 
 /// Returns the request for a key that `object` needs, unless its `own` explanation matters more.
 pub(crate) fn explain(state: &State, object: &Object, own: Option<Explanation>) -> Option<Explanation> {
+    let is_awaited = own.as_ref().is_some_and(|own| own.reason == "VolumeLocked");
+    // Nothing else can be mended without a workspace key, but a deletion needs none.
+    if (is_awaited || !object.is_deleting())
+        && let Some(why) = explain_user(state, object, is_awaited)
+    {
+        return Some(why);
+    }
     if own.as_ref().is_some_and(|own| own.reason == "Removing") {
         return awaited_by_deletion(state, object).map(request_key_for_deletion).or(own);
     }
@@ -30,8 +38,9 @@ pub(crate) fn explain(state: &State, object: &Object, own: Option<Explanation>) 
 }
 
 /// Returns the request for a volume's key, if work on that volume waits for it.
-pub(crate) fn explain_obstacle(volume: &Object) -> Option<Explanation> {
-    volume.work()?.observed().obstacle()?.awaits_key().then(|| request_key(volume))
+pub(crate) fn explain_obstacle(state: &State, volume: &Object) -> Option<Explanation> {
+    let awaits_key = volume.work()?.observed().obstacle()?.awaits_key();
+    awaits_key.then(|| explain_user(state, volume, true).unwrap_or_else(|| request_key(volume)))
 }
 
 /// Returns a locked volume that still holds a deleted snapshot. The host must open the volume to remove the snapshot from it.

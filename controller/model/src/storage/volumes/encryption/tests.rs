@@ -126,7 +126,11 @@ fn put_image(world: &mut World, name: &str, from: &str) -> String {
 }
 
 fn container(key_id: uuid::Uuid) -> Option<Box<EncryptedUpload>> {
-    Some(Box::new(EncryptedUpload { key_id, plaintext: blob("b", BlobFormat::Qcow2, 1 << 30) }))
+    Some(Box::new(EncryptedUpload {
+        key_id,
+        workspace_key: None,
+        plaintext: blob("b", BlobFormat::Qcow2, 1 << 30),
+    }))
 }
 
 #[test]
