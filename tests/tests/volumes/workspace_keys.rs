@@ -212,7 +212,9 @@ async fn tenant_controls_its_key_through_its_own_transit_server() {
     wait_for_reason(&lab, &instance("vm"), "KeyDestroyed").await;
     assert!(lab.alice.get(&image).await.is_err());
     succeeds(&lab, &home, "delete instance vm -w w --yes --timeout 120");
-    succeeds(&lab, &home, "delete volume of-image -w w --yes --timeout 120");
+    for volume in ["data", "of-image"] {
+        succeeds(&lab, &home, &format!("delete volume {volume} -w w --yes --timeout 120"));
+    }
     assert!(lab.alice.get(&snapshot("s")).await.is_err());
     assert!(lab.volumes().is_empty());
 }
