@@ -211,10 +211,7 @@ async fn tenant_controls_its_key_through_its_own_transit_server() {
     scripts.wait_for(&format!("vault read transit/keys/{name} 2>&1 | grep 'No value found'")).await;
     wait_for_reason(&lab, &instance("vm"), "KeyDestroyed").await;
     assert!(lab.alice.get(&image).await.is_err());
-    succeeds(&lab, &home, "delete instance vm -w w --yes --timeout 120");
-    for volume in ["data", "of-image"] {
-        succeeds(&lab, &home, &format!("delete volume {volume} -w w --yes --timeout 120"));
-    }
+    succeeds(&lab, &home, "remove vm --all-volumes -w w --yes --timeout 120");
     assert!(lab.alice.get(&snapshot("s")).await.is_err());
-    assert!(lab.volumes().is_empty());
+    assert!(lab.volumes().is_empty(), "{:?}", lab.volumes());
 }
