@@ -4,7 +4,7 @@ use super::channel::{Cancelled, Channel, Open, Purpose};
 use super::{MigrationError, Migrations, Result, relay};
 use crate::desired::migration::{Migration, MigrationOrder};
 use crate::ledger::migrations::{MigrationProgress, MigrationRecord};
-use rempart_mutual_tls::AcceptedStream;
+use rempart_mutual_tls::{AcceptedStream, host_to_host};
 use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use tokio_stream::StreamExt as _;
 
 /// Time for a peer to name its migration.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
+const OPEN_TIMEOUT: Duration = host_to_host::HANDSHAKE_TIMEOUT;
 /// Interval at which a relay checks that its migration is still open.
 const RELAY_POLL: Duration = Duration::from_millis(500);
 
@@ -35,7 +35,7 @@ impl Migrations {
             .map_err(|error| MigrationError::CannotListen(address, error))?;
         let (address, _runtime) = (listener.local_addr()?, self.runtime.enter());
         let mut connections =
-            rempart_mutual_tls::accept(listener, &self.context.credentials).map_err(std::io::Error::other)?;
+            host_to_host::accept(listener, &self.context.credentials).map_err(std::io::Error::other)?;
         let migrations = self.clone();
         tokio::spawn(async move {
             while let Some(Ok(stream)) = connections.next().await {

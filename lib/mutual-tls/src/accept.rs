@@ -5,7 +5,7 @@
 //! - A connection ends when its client certificate expires, which forces the peer to present its next one, or when the listener's
 //!   owner no longer admits the peer ([`AcceptedStream::close_on`]).
 //! - A connection with no certificate or an expired one lasts only for [`ANONYMOUS_LIFETIME`].
-//! - A handshake takes at most [`HANDSHAKE_TIMEOUT`], and at most [`MAX_HANDSHAKES`] run concurrently.
+//! - A handshake has a time limit, and at most [`MAX_HANDSHAKES`] run concurrently.
 
 use std::future::Future;
 use std::io;
@@ -59,6 +59,15 @@ pub fn accept(
     listener: TcpListener,
     credentials: &Credentials,
 ) -> Result<ReceiverStream<io::Result<AcceptedStream>>, IdentityError> {
+    accept_within(HANDSHAKE_TIMEOUT, listener, credentials)
+}
+
+/// Like [`accept`], with another time limit for each handshake.
+pub(crate) fn accept_within(
+    handshake_timeout: Duration,
+    listener: TcpListener,
+    credentials: &Credentials,
+) -> Result<ReceiverStream<io::Result<AcceptedStream>>, IdentityError> {
     let acceptor = TlsAcceptor::from(Arc::new(credentials.server()?));
     let permits = Arc::new(Semaphore::new(MAX_HANDSHAKES));
     let (ready, connections) = mpsc::channel(16);
@@ -84,7 +93,7 @@ pub fn accept(
                     tracing::debug!(%from, %error, "connection closed immediately");
                     return;
                 }
-                let handshake = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(tcp)).await;
+                let handshake = tokio::time::timeout(handshake_timeout, acceptor.accept(tcp)).await;
                 drop(permit);
                 match handshake {
                     // The send fails only if the server is stopping.
