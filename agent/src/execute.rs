@@ -129,6 +129,13 @@ impl Executor {
 
     /// Runs one step.
     pub fn run(&self, action: &Action) -> Result<(), ActionError> {
+        // These steps write to the serial log, which must be encrypted first if its guest is.
+        if let Action::WriteSeed(guest, _)
+        | Action::MarkFirstBoot { instance: guest, .. }
+        | Action::MarkRescue(guest, _) = action
+        {
+            self.prepare_serial_log(*guest)?;
+        }
         match action {
             Action::FetchImage(blob) => self.disks.fetch_image(blob)?,
             Action::LinkVolume(volume, pool) => self.disks.create_link(*volume, pool)?,
@@ -191,18 +198,11 @@ impl Executor {
             }
             Action::DropCapture { volume, image } => self.disks.drop_capture(*volume, *image)?,
             Action::CreateRunDir(uid) => self.disks.create_run_dir(*uid)?,
-            Action::WriteSeed(uid, shared) => {
-                self.prepare_serial_log(*uid)?;
-                self.disks.write_seed(*uid, shared.seed())?;
-            }
+            Action::WriteSeed(uid, shared) => self.disks.write_seed(*uid, shared.seed())?,
             Action::MarkFirstBoot { instance, volume } => {
-                self.prepare_serial_log(*instance)?;
                 self.disks.mark_first_boot(*instance, &format!("volume {volume}"))
             }
-            Action::MarkRescue(uid, is_rescue) => {
-                self.prepare_serial_log(*uid)?;
-                self.disks.mark_rescue(*uid, *is_rescue)?;
-            }
+            Action::MarkRescue(uid, is_rescue) => self.disks.mark_rescue(*uid, *is_rescue)?,
             Action::Define(guest) => {
                 self.check_in_tpm(guest.uuid, guest.disks.first().map(|disk| disk.volume))?;
                 self.seed_uefi_variables(guest.uuid)?;

@@ -25,11 +25,12 @@ pub(crate) const MAX_TAIL_BYTES: usize = 1 << 20;
 
 /// Returns the directory with the log of an instance.
 pub(crate) fn directory(data: &DataDir, instance: Uuid) -> PathBuf {
-    if encrypted::saved_copy(data, instance).exists() {
-        data.serial_log_in_memory(instance)
-    } else {
-        data.run_dir(instance)
-    }
+    if is_encrypted(data, instance) { data.serial_log_in_memory(instance) } else { data.run_dir(instance) }
+}
+
+/// Returns whether a guest's log is kept in memory, and saved encrypted.
+pub(crate) fn is_encrypted(data: &DataDir, instance: Uuid) -> bool {
+    encrypted::saved_copy(data, instance).exists()
 }
 
 /// Returns the uids that name the entries of a directory.

@@ -126,9 +126,13 @@ impl Migrations {
                 _ => {}
             }
             let data = &self.context.executor.host.data;
-            match migration.instance().filter(|uid| directory == data.serial_log_in_memory(*uid)) {
-                Some(uid) => data.create_serial_log_in_memory(uid).map_err(DiskError::from)?,
-                None => check_space(directory, head.allocated_bytes)?,
+            match (&head.role, migration.instance()) {
+                (FileRole::SerialLog | FileRole::PreviousSerialLog, Some(guest))
+                    if serial_log::is_encrypted(data, guest) =>
+                {
+                    data.create_serial_log_in_memory(guest).map_err(DiskError::from)?;
+                }
+                _ => check_space(directory, head.allocated_bytes)?,
             }
             durable::remove(&unfinished)?;
             let file = OpenOptions::new()

@@ -49,7 +49,7 @@ pub enum ExportError {
     /// This replica has not fetched the blob from a peer yet.
     #[error("is not available on this controller yet; try again later")]
     Unavailable,
-    /// Its workspace key is not usable, or this replica has not unwrapped it.
+    /// The workspace key of the image is revoked or scheduled for destruction, or this controller has not unwrapped it yet.
     #[error("has a workspace key that is not available; the status of the key says why")]
     KeyUnavailable,
 }

@@ -60,7 +60,7 @@ pub(super) fn full_state(
 ) -> Result<Desired, Status> {
     *sent = LastSent::default();
     carried.policy_changed(state);
-    let networks = carried.changes(&fleet.inner.sealer, state, host, |_| true, sent);
+    let networks = carried.changes(fleet.inner.keyring.root(), state, host, |_| true, sent);
     let migrations = changed_migrations(fleet, state, host, sent)?;
     let (orders, drained) = (Some(orders.clone()), changed_drain(state, host, sent));
     let instances = fencing::evicted(state, host).collect();
@@ -96,7 +96,7 @@ pub(super) fn policy_update(
             &state.on_host(host).map(|object| object.urn.clone()).collect(),
             sent,
         )?;
-        desired.networks = carried.changes(&fleet.inner.sealer, &state, host, |_| true, sent);
+        desired.networks = carried.changes(fleet.inner.keyring.root(), &state, host, |_| true, sent);
     }
     desired.network_policy = carried.unsent_policy(&state, host);
     Ok((desired != empty_message(&state)).then_some(desired))
@@ -210,7 +210,7 @@ fn compile<'a>(
 ) -> Result<Desired, Status> {
     for object in objects {
         let object =
-            fleet.inner.sealer.open(object).map_err(|closed| Status::internal(closed.to_string()))?;
+            fleet.inner.keyring.root().open(object).map_err(|closed| Status::internal(closed.to_string()))?;
         match state.desired(&object) {
             None => sent.forget(&object.urn),
             Some(DesiredObject::Instance(instance)) if object.manager().is_some() => {

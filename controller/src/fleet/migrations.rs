@@ -27,8 +27,12 @@ fn message(
     let mut incoming = empty_message(state);
     if order == MigrationOrder::Receive {
         for object in detail.members.iter().filter_map(|member| state.by_uid(member.uid)) {
-            let object =
-                fleet.inner.sealer.open(object).map_err(|closed| Status::internal(closed.to_string()))?;
+            let object = fleet
+                .inner
+                .keyring
+                .root()
+                .open(object)
+                .map_err(|closed| Status::internal(closed.to_string()))?;
             push_object(fleet, state, &mut incoming, state.desired_on_target(&object), |_| true);
         }
     }

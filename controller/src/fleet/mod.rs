@@ -43,7 +43,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status, Streaming};
 
-use crate::pki::{Keyring, Sealer};
+use crate::pki::Keyring;
 use crate::raft::Node;
 use crate::replica::Replica;
 use session::AgentSender;
@@ -67,7 +67,6 @@ pub type LostHosts = BTreeMap<String, String>;
 struct Inner {
     node: Node,
     replica: Replica,
-    sealer: Arc<Sealer>,
     keyring: Keyring,
     dead_host_time: DeadHostTime,
     /// Host to its newest session here.
@@ -98,7 +97,6 @@ impl Fleet {
             inner: Arc::new(Inner {
                 node,
                 replica,
-                sealer: keyring.root().clone(),
                 keyring,
                 dead_host_time,
                 sessions: Mutex::default(),

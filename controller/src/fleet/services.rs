@@ -19,10 +19,11 @@ pub(super) fn desired(
     instance: &Object,
 ) -> Result<Option<proto::Service>, Status> {
     let Some(owner) = instance.manager().and_then(|manager| state.get(manager)) else { return Ok(None) };
-    let owner = fleet.inner.sealer.open(owner).map_err(|closed| Status::internal(closed.to_string()))?;
+    let owner =
+        fleet.inner.keyring.root().open(owner).map_err(|closed| Status::internal(closed.to_string()))?;
     Ok(state.desired_model_gateway(&owner).map(|gateway| proto::Service {
         revision: owner.resource_version,
-        configuration: document(gateway, &fleet.inner.sealer).to_json().to_string(),
+        configuration: document(gateway, fleet.inner.keyring.root()).to_json().to_string(),
     }))
 }
 

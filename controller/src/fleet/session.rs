@@ -151,7 +151,7 @@ async fn serve(
     let cluster_id = state.core().cluster_id.map(|id| id.to_string()).unwrap_or_default();
     let timing = fleet.dead_host_time();
     let heartbeat_seconds = u32::try_from(timing.heartbeat_interval().as_secs()).unwrap_or(5);
-    let recipient = fleet.inner.sealer.recovery_key().recipient();
+    let recipient = fleet.inner.keyring.root().recovery_key().recipient();
     let recovery_recipient = recipient.map_err(|error| Status::internal(error.to_string()))?.to_string();
     let welcome = Welcome { cluster_id, heartbeat_seconds, term: open.term, recovery_recipient };
     send(outgoing, MessageToAgent::Welcome(welcome)).await?;
@@ -255,8 +255,8 @@ async fn serve(
                 }
                 let mut desired = delta(fleet, &state, host, &changed, &mut sent)?;
                 desired.networks = match itself || desired.migrations.is_some() {
-                    true => carried.changes(&fleet.inner.sealer, &state, host, |_| true, &mut sent),
-                    false => carried.changes_among(&fleet.inner.sealer, &state, host, &changed, &mut sent),
+                    true => carried.changes(fleet.inner.keyring.root(), &state, host, |_| true, &mut sent),
+                    false => carried.changes_among(fleet.inner.keyring.root(), &state, host, &changed, &mut sent),
                 };
                 let now_ordered = orders(&state, host);
                 if now_ordered != ordered {

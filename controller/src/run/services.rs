@@ -36,8 +36,8 @@ pub(super) struct Services {
     pub(super) volume_backups: BackupDispatcher,
     pub(super) relays: Relays,
     pub(super) consoles: Consoles,
-    /// Settings of the REST API.
     pub(super) keyring: Keyring,
+    /// Settings of the REST API.
     pub(super) http: Arc<http::HttpSettings>,
     /// Number of entries missing from the audit trail.
     pub(super) missing_history: watch::Sender<u64>,

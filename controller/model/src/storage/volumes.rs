@@ -64,12 +64,7 @@ impl SpecRules for BlockStorageSpec {
         }
         tx.admit_volume(&mut object, self, put.old_spec)?;
         tx.admit_late_encryption(&mut object, self)?;
-        // A key that only the tenant holds protects more than a workspace key.
-        if let Detail::Volume(volume) = &mut object.detail
-            && volume.customer_key.is_some()
-        {
-            volume.workspace_key = None;
-        }
+        object.prefer_customer_key();
         let is_on_host =
             matches!(&object.detail, Detail::Volume(volume) if volume.realised_size_gb.is_some());
         Ok(if is_on_host { tx.write(object) } else { put.activate(tx, object) })

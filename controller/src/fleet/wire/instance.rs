@@ -15,9 +15,10 @@ pub(in crate::fleet) fn instance(
 ) -> proto::Instance {
     let (hardware, windows) = (instance.hardware, instance.profile.is_windows());
     let needs_key = instance.present && (instance.is_encrypted || instance.keep_seed);
-    let key = keyring.data_key(state, DataKey { id: instance.uid, workspace_key: instance.workspace_key });
+    let sealer = keyring.sealer(state, instance.workspace_key);
     // Without the key, the host could only store the secrets in clear text. It keeps what it has until the key arrives.
-    let has_secrets = key.is_some();
+    let has_secrets = sealer.is_some();
+    let key = if needs_key { sealer.map(|sealer| sealer.volume_key(instance.uid)) } else { None };
     proto::Instance {
         uid: instance.uid.to_string(),
         generation: instance.generation,
@@ -72,7 +73,7 @@ pub(in crate::fleet) fn instance(
         rescue: instance.rescue_keys.map(|ssh_keys| proto::Rescue { ssh_keys }),
         keep_seed: instance.keep_seed || !has_secrets,
         encrypted: instance.is_encrypted,
-        key: key.filter(|_| needs_key).map(Vec::from).unwrap_or_default(),
+        key: key.map(Vec::from).unwrap_or_default(),
         fails_over: instance.fails_over,
         uefi_variables: instance.uefi_variables,
         service: None,

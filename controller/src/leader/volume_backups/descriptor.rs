@@ -20,7 +20,6 @@ use crate::pki::{Keyring, Sealer};
 /// A backup with the context needed to describe it.
 pub(super) struct BackupDescriptor<'a> {
     state: &'a State,
-    sealer: &'a Sealer,
     keyring: &'a Keyring,
     backup: &'a Object,
     detail: &'a BackupDetail,
@@ -32,7 +31,7 @@ impl<'a> BackupDescriptor<'a> {
         let Detail::Backup(detail) = &backup.detail else { return Err(internal("not a backup")) };
         let workspace = Urn::in_tenant(Kind::Workspace, backup.urn.tenant(), backup.urn.workspace());
         let workspace = state.get(&workspace).ok_or_else(|| internal("the backup has no workspace"))?.uid;
-        Ok(Self { state, sealer: keyring.root(), keyring, backup, detail, workspace })
+        Ok(Self { state, keyring, backup, detail, workspace })
     }
 
     pub(super) fn task(&self, task: BackupTask) -> Result<wire::Task, Status> {
@@ -95,7 +94,7 @@ impl<'a> BackupDescriptor<'a> {
             spec: (**spec).clone(),
             detail: self.detail.clone(),
         };
-        record::seal(self.sealer, self.workspace, &record).map_err(internal)
+        record::seal(self.keyring.root(), self.workspace, &record).map_err(internal)
     }
 
     fn disk(&self, disk: &BackupDisk, task: BackupTask) -> Result<wire::Disk, Status> {
@@ -139,7 +138,7 @@ impl<'a> BackupDescriptor<'a> {
         let target = self.state.get(&self.detail.target_urn());
         let target = target.ok_or_else(|| Status::not_found("the backup target was deleted"))?;
         let vault = wire::Vault {
-            place: Some(place_of(self.state, self.sealer, target)?),
+            place: Some(place_of(self.state, self.keyring.root(), target)?),
             workspace_uid: self.workspace.to_string(),
             volume_uid: disk.volume_uid.to_string(),
             key_destroyed: disk.workspace_key.is_some_and(|key| self.state.by_uid(key).is_none()),
@@ -148,7 +147,8 @@ impl<'a> BackupDescriptor<'a> {
         let keys = match &disk.customer_key {
             _ if vault.key_destroyed => return Ok(vault),
             Some(customer_key) => self
-                .sealer
+                .keyring
+                .root()
                 .open_host_keys(customer_key)
                 .ok_or_else(|| internal("encrypted with another root key"))?,
             None => host_keys(&self.owner(disk)?, disk.volume_uid).map_err(internal)?,
@@ -159,7 +159,7 @@ impl<'a> BackupDescriptor<'a> {
     fn owner(&self, disk: &BackupDisk) -> Result<Identity, Status> {
         match disk.workspace_key {
             Some(key) => self.keyring.identity(key).ok_or_else(key_unavailable),
-            None => Ok(Identity::from_bytes(self.sealer.backup_key(self.workspace))),
+            None => Ok(Identity::from_bytes(self.keyring.root().backup_key(self.workspace))),
         }
     }
 }

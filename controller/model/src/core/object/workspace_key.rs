@@ -58,15 +58,15 @@ pub struct KeyProblem {
 /// The stage of a workspace key, as far as its data is concerned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyCondition {
-    /// The leader has yet to create it.
+    /// The leader has not generated the key yet.
     Creating,
-    /// A restored control plane could lack it.
+    /// The key is in no control plane backup yet, so a restore would lose it.
     AwaitingBackup,
-    /// Hosts get it.
+    /// The key is sent to the hosts that need it.
     Usable,
-    /// Its key service refuses to unwrap it.
+    /// The key service denies requests to unwrap the key, so its data is locked.
     Revoked,
-    /// It is to be destroyed.
+    /// The key is scheduled for destruction. Its data is locked, and erased after the delay.
     Destroying,
 }
 

@@ -27,6 +27,15 @@ impl Object {
     pub(crate) fn is_locked(&self) -> bool {
         matches!(&self.detail, Detail::Volume(volume) if volume.locked)
     }
+
+    /// Takes a volume with a customer key off its workspace key, because a key that only the tenant holds protects more.
+    pub(super) fn prefer_customer_key(&mut self) {
+        if let Detail::Volume(volume) = &mut self.detail
+            && volume.customer_key.is_some()
+        {
+            volume.workspace_key = None;
+        }
+    }
 }
 
 impl State {
