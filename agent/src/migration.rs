@@ -15,6 +15,7 @@
 //! leaves the members alone while the ledger [holds](crate::ledger::migrations) them.
 
 mod channel;
+mod convergence;
 mod cpu_check;
 mod error;
 mod files;

@@ -71,6 +71,10 @@ pub(super) enum MigrationError {
     Unconfirmed,
     #[error("the transfer made no progress for two minutes")]
     Stalled,
+    #[error(
+        "the guest writes to its volumes faster than they are copied; allow more bandwidth, or migrate cold"
+    )]
+    WritesTooFast,
 
     // The target and the files that it receives.
     #[error("it has no valid desired state for {0}")]

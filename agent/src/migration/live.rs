@@ -8,6 +8,7 @@
 //! here, and after a crash behind it, the guest has executed nothing that the target lacks.
 
 use super::channel::{Cancelled, Layout, Purpose};
+use super::convergence::MirrorTrend;
 use super::cpu_check::CpuCheck;
 use super::relay::{self, TargetComplete};
 use super::source::{HandOverChannel, ProgressMeter};
@@ -202,6 +203,7 @@ impl Migrations {
         let (mut sent_bytes, mut advanced, mut pause_ms) = (0, Instant::now(), first_pause_ms);
         let mut aborted: Option<(MigrationError, Instant)> = None;
         let mut is_second_attempt = false;
+        let mut mirrors = MirrorTrend::new(Instant::now());
         while ended.recv_timeout(POLL) == Err(mpsc::RecvTimeoutError::Timeout) {
             // The second attempt starts the target's QEMU again, so it gets the whole timeout too.
             if !is_second_attempt && cpu_check.is_waived() {
@@ -231,6 +233,9 @@ impl Migrations {
                     meter.file_bytes + sent_bytes,
                     meter.file_bytes + sent_bytes + progress.remaining_bytes,
                 );
+                if mirrors.is_falling_behind(progress, advanced) {
+                    aborted = Some((MigrationError::WritesTooFast, advanced));
+                }
                 // A guest that writes to its memory faster than the network copies it would never finish with a short pause.
                 let wanted = first_pause_ms
                     << progress.passes.saturating_sub(PASSES_AT_FIRST_PAUSE).min(MAX_DOUBLINGS);

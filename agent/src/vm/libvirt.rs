@@ -50,6 +50,7 @@ mod limits;
 mod link;
 mod listing;
 mod migration;
+mod mirror;
 mod monitor;
 mod secrets;
 mod start;

@@ -24,6 +24,19 @@ async fn volumes_enter_a_storage_pool_and_leave_it() {
     scenario.reconnect().await;
 }
 
+/// QEMU 7.2 crashes if a write arrives just as a synchronous mirror starts.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn guest_that_never_stops_writing_survives_the_start_of_the_mirrors() {
+    let mut scenario = Scenario::open(Fixture::open().await, "le500", Some("le500")).await;
+    let writer = "while :; do dd if=/dev/zero of=$d bs=4k seek=100000 count=2000 oflag=direct; done";
+    scenario.connection().run(&format!(
+        "for d in /dev/vda /dev/vdb; do ( ({writer}) >/dev/null 2>&1 </dev/null &); done; echo started"
+    ));
+    for _ in 0..3 {
+        scenario.migrate(json!({})).await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn uefi_guest_of_a_deleted_image_moves_live_and_cold() {
     let fixture = Fixture::open().await;

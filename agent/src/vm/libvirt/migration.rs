@@ -5,6 +5,7 @@ use super::call::CallTimeout;
 use super::failure::CallFailure;
 use super::handle::DomainHandle;
 use super::link::{KEEPALIVE_COUNT, KEEPALIVE_INTERVAL_SECONDS};
+use super::mirror::{self, MirrorMode};
 use super::{Libvirt, off_after_all};
 use crate::vm::definition;
 use crate::vm::migration::{Migrator, SendProgress, SendRequest};
@@ -25,7 +26,7 @@ const FLAGS: u32 = sys::VIR_MIGRATE_PEER2PEER
     | sys::VIR_MIGRATE_ABORT_ON_ERROR
     | sys::VIR_MIGRATE_AUTO_CONVERGE
     | sys::VIR_MIGRATE_UNSAFE;
-/// `VIR_MIGRATE_NON_SHARED_SYNCHRONOUS_WRITES` (libvirt 8.0): the copy converges however fast the guest writes.
+/// `VIR_MIGRATE_NON_SHARED_SYNCHRONOUS_WRITES` (libvirt 8.0).
 const SYNCHRONOUS_WRITES: u32 = 1 << 18;
 
 fn undefined<T>() -> Result<T, CallFailure> {
@@ -41,6 +42,8 @@ impl Migrator for Libvirt {
     fn use_overlays(&self, uuid: Uuid, disks: &[GuestDisk]) -> Result<(), HypervisorError> {
         let disks = disks.to_vec();
         self.call_domain("add overlays", uuid, undefined(), move |domain| {
+            // Merging an overlay is a mirror too, so a guest that cannot have one must not get any.
+            mirror::mode(domain)?;
             let attached = super::listing::attached(domain)?;
             let xml = definition::write_overlays(&disks, attached.disks.values().copied())?;
             let flags = sys::VIR_DOMAIN_SNAPSHOT_CREATE_DISK_ONLY
@@ -70,8 +73,15 @@ impl Migrator for Libvirt {
             ..MigrateParameters::default()
         };
         let live = if request.pauses_guest { 0 } else { sys::VIR_MIGRATE_LIVE };
-        let flags =
-            FLAGS | live | if has_disks { sys::VIR_MIGRATE_NON_SHARED_INC | SYNCHRONOUS_WRITES } else { 0 };
+        let mut flags = FLAGS | live;
+        if has_disks {
+            flags |= sys::VIR_MIGRATE_NON_SHARED_INC;
+            if self.call_domain("choose a mirror mode", uuid, undefined(), mirror::mode)?
+                == MirrorMode::Synchronous
+            {
+                flags |= SYNCHRONOUS_WRITES;
+            }
+        }
         let target = format!("qemu+unix:///system?socket={}", request.control_socket);
         // libvirtd serves five calls of a connection at a time, and this one can take hours.
         let sent = Connect::open(Some(self.supervisor.uri())).and_then(|mut connection| {
