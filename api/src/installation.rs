@@ -45,6 +45,19 @@ pub struct Installation {
     /// The readiness for the loss of all controllers; absent before cluster version 7.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub recovery: Option<RecoveryStatus>,
+    /// The numbers of workspace keys.
+    #[serde(default)]
+    pub workspace_keys: WorkspaceKeyCounts,
+}
+
+/// The numbers of workspace keys, by the key service that wraps them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct WorkspaceKeyCounts {
+    /// Keys in the operator's key service.
+    pub at_operator: u64,
+    /// Keys in the tenants' own key services.
+    pub at_tenants: u64,
 }
 
 /// The urgency of a finding.

@@ -9,6 +9,7 @@
 extern crate rempart_macros;
 
 pub mod abridge;
+pub mod access;
 pub mod action;
 pub mod assistant;
 pub mod audit;

@@ -118,6 +118,9 @@ pub struct VolumeStatus {
     /// The workspace key that encrypts the volume, while that exists.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub key_ref: Option<Reference>,
+    /// Whether its workspace key has been destroyed, so that its data is erased.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub key_destroyed: bool,
     /// Whether the volume was created empty, and no instance has used it yet.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub blank: bool,

@@ -136,6 +136,9 @@ pub(crate) enum Command {
     /// List, invite and remove the members of a tenant
     #[command(subcommand)]
     Member(crate::commands::member::Command),
+    /// Review who has access, and require a second factor
+    #[command(subcommand)]
+    Access(crate::commands::access::Command),
     /// List the resources of a kind
     #[command(visible_alias = "ls")]
     List(List),

@@ -1,5 +1,6 @@
 //! The commands, each with its arguments. `args.rs` assembles them into the command line.
 
+pub(crate) mod access;
 pub(crate) mod apply;
 pub(crate) mod audit;
 pub(crate) mod backup;

@@ -159,6 +159,7 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
         Command::Member(command) => {
             commands::member::run(&open()?, command, args.global.overrides().workspace).await
         }
+        Command::Access(command) => commands::access::run(&open()?, command).await,
         Command::Usage => usage::run(&open()?).await,
         Command::Sovereignty(command_args) => sovereignty::run(&open()?, command_args).await,
         Command::Apply(apply) => {

@@ -218,6 +218,9 @@ fn token(arguments: &TokenArgs) -> anyhow::Result<()> {
     let Some(subject) = &arguments.subject else { bail!("--subject is required") };
     let dir = setup::cluster_dir(arguments.cluster_dir.as_deref())?;
     let lifetime = Duration::from_secs(arguments.lifetime_seconds);
+    if arguments.emergency {
+        return print_line(&dir.issuer()?.issue_emergency(subject, lifetime)?);
+    }
     print_line(&dir.issuer()?.issue(TokenAudience::Api, subject, lifetime)?)
 }
 

@@ -1,4 +1,4 @@
-//! Sessions, logins, onboarding and the members of tenants.
+//! Sessions, logins, onboarding the members of tenants and their access.
 
 use reqwest::Method;
 use serde::Serialize;
@@ -6,10 +6,15 @@ use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
 use super::{Client, ClientError, Idempotency, decode};
+use crate::access::{AccessPolicy, AccessReport, INSTALLATION_ACCESS, TENANT_ACCESS};
 use crate::member::{InviteMember, MEMBERS, MemberInvitation, TenantMemberList};
 use crate::session::device::{BeginLogin, LOGINS, LoginResult, PollLogin, StartedLogin, TOKENS};
 use crate::session::{self, SESSIONS, Session, SessionList, SignInLink};
 use crate::user::{ONBOARDING, Onboarding};
+
+fn access_path(tenant: Option<&str>) -> String {
+    tenant.map_or_else(|| INSTALLATION_ACCESS.to_owned(), |tenant| TENANT_ACCESS.replace("{tenant}", tenant))
+}
 
 impl Client {
     /// Returns the caller's subject and tenants.
@@ -66,6 +71,20 @@ impl Client {
         let url = format!("{}{}", self.base_url(), MEMBERS.replace("{tenant}", tenant));
         let request = self.request(Method::DELETE, &url).query(&[("subject", subject)]);
         self.send_with_retries(request, &url, Idempotency::Gone).await.map(drop)
+    }
+
+    /// Returns who has access to a tenant, or without one to the installation.
+    pub async fn access_report(&self, tenant: Option<&str>) -> Result<AccessReport, ClientError> {
+        self.without_body(Method::GET, &access_path(tenant)).await
+    }
+
+    /// Sets who needs a second factor in a tenant, or without one in the installation.
+    pub async fn set_access_policy(
+        &self,
+        tenant: Option<&str>,
+        policy: AccessPolicy,
+    ) -> Result<(), ClientError> {
+        self.post_json(&access_path(tenant), &policy, Idempotency::Idempotent).await
     }
 
     async fn without_body<T: DeserializeOwned>(&self, method: Method, path: &str) -> Result<T, ClientError> {

@@ -75,4 +75,6 @@ codes! {
     AgentTooOld = "agent-too-old",
     /// The request would raise the monthly rate above an enforced budget.
     BudgetExceeded = "budget-exceeded",
+    /// The tenant or the installation requires a second factor, and the caller has signed in without one.
+    SecondFactorRequired = "second-factor-required",
 }

@@ -50,6 +50,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "context",
             "session",
             "member",
+            "access",
             "usage",
             "prices",
             "statement",

@@ -311,6 +311,9 @@ impl Exporter<'_> {
         if status["encrypted"] != true && status["encrypting"] != true {
             return;
         }
+        if !status["keyRef"].is_null() {
+            self.manifest.under_workspace_keys.insert(format!("{}/{}", volume.workspace(), volume.name()));
+        }
         let Some(sku) = referred(&view.spec["skuRef"], Kind::StorageSku, volume) else { return };
         let known = self.manifest.storage_skus.keys().find(|name| is_same_sku(name, sku.name()));
         let name = known.cloned().unwrap_or_else(|| sku.name().to_owned());

@@ -3,6 +3,7 @@
 //! Invariants: every answer cites its source; unknowns are reported as such; questions that need human attestation are left open.
 //! There is no score.
 
+mod access;
 mod answers;
 mod clear_text;
 mod components;

@@ -179,7 +179,8 @@ async fn follow(
         if matches!(newest.and_then(|condition| condition.reason()), Some("KeyServiceFailing" | "KeyRevoked"))
         {
             let next = format!(
-                "The request is retried automatically. To change the settings: rempart edit workspace-key {}",
+                "The request is retried automatically. To change the settings: rempart edit workspace-key {0}. To give it up: \
+                 rempart delete workspace-key {0}",
                 urn.name()
             );
             return Err(Failure::failed(message).next(next));

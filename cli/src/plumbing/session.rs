@@ -309,6 +309,7 @@ impl<'a> Session<'a> {
         let urn = missing.as_ref().unwrap_or(urn);
         match (failure.exit, error.status()) {
             (Exit::Refused, Some(401)) => failure.next(self.settings.token.renewal_advice(context)),
+            _ if failure.code == Some(ErrorCode::SecondFactorRequired) => failure.next("To sign in: rempart login"),
             (Exit::Refused, Some(403)) if !urn.tenant().is_empty() => failure.next(format!(
                 "Is {:?} the right tenant? -t selects the tenant, and the token determines your identity",
                 urn.tenant()

@@ -53,38 +53,40 @@ pub use self::core::command::sessions::{NewSession, SessionCommand};
 pub use self::core::command::tunnels::{TunnelReport, TunnelStage};
 pub use self::core::command::users::{UserCommand, UserEvent};
 pub use self::core::command::{
-    AdoptCommand, AgreedDigest, AuditCommand, AuditState, BackupAttempt, BackupCommand, BackupEvent,
-    BatchCommand, BatchOrigin, BatchStep, BillingCommand, BucketCall, CaptureCommand, Command,
-    CompareCommand, DeleteCommand, DigestCommand, EnrolCommand, ExpectedVersion, ExpireCommand,
-    ExpiredObject, FailoverCommand, FailoverStep, FetchedKit, FillCommand, FoundCommand, HostAction,
-    HostAddressesCommand, HostCommand, HostName, HostSeen, InstanceCommand, InstanceReport, InventoryItem,
-    InventoryKind, KeyCommand, KeyEvent, MigrationCommand, MigrationEvent, MigrationReport, MovedVolume,
-    NotificationCommand, NotificationStep, ObjectReport, ObjectStorageCommand, ObjectStorageEvent,
-    OrphanAction, OrphanCommand, PlaceCommand, PowerAction, PowerCommand, PutCommand, RecoveryCommand,
-    RecoveryState, RedeemCommand, RefusedCall, ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand,
-    ResumeCommand, RevertCommand, ScheduleCommand, SnapshotsReport, StoredControlPlane, TakenSnapshot,
-    TokenUse, UnlockCommand, UpgradeCommand, VolumeReport, WindDownCommand,
+    AccessCommand, AccessUse, AdoptCommand, AgreedDigest, AuditCommand, AuditState, BackupAttempt,
+    BackupCommand, BackupEvent, BatchCommand, BatchOrigin, BatchStep, BillingCommand, BucketCall,
+    CaptureCommand, Command, CompareCommand, DeleteCommand, DigestCommand, EnrolCommand, ExpectedVersion,
+    ExpireCommand, ExpiredObject, FailoverCommand, FailoverStep, FetchedKit, FillCommand, FoundCommand,
+    HostAction, HostAddressesCommand, HostCommand, HostName, HostSeen, InstanceCommand, InstanceReport,
+    InventoryItem, InventoryKind, KeyCommand, KeyEvent, MigrationCommand, MigrationEvent, MigrationReport,
+    MovedVolume, NotificationCommand, NotificationStep, ObjectReport, ObjectStorageCommand,
+    ObjectStorageEvent, OrphanAction, OrphanCommand, PlaceCommand, PowerAction, PowerCommand, PutCommand,
+    RecoveryCommand, RecoveryState, RedeemCommand, RefusedCall, ReleaseCommand, ReplicaCommand,
+    ReplicaIntent, ReportCommand, ResumeCommand, RevertCommand, ScheduleCommand, SnapshotsReport,
+    StoredControlPlane, TakenSnapshot, TokenUse, UnlockCommand, UpgradeCommand, VolumeReport,
+    WindDownCommand,
 };
 pub use self::core::conflicts;
 pub use self::core::envelope::{DecodeError, ENVELOPE_FORMAT, Envelope};
 pub use self::core::explanation::Explanation;
 pub use self::core::message::{self as messages, Message};
 pub use self::core::object::{
-    AbortRequest, AccountDetail, AlertKey, AwaitedChanges, BackupDetail, BackupDisk, BackupGeneration,
-    BalancerDetail, BlocklistEntry, BlocksDetail, CdFile, CephRevocation, CertificateDetail, ChannelDetail,
-    CopiedFrom, CpuFeatures, CpuModel, CustomerKey, DesiredPower, DetachingDisk, Detail, DownloadProgress,
-    DrainDetail, EncryptedUpload, EndpointRollout, EngineSettings, EventType, Failure, Fence, FenceObstacle,
-    GatewayReport, GuestImpact, Hardware, HardwareDisk, HardwareNic, HostAddresses, HostAssignment,
-    HostCredential, HostDetail, ImageCapture, ImageDetail, ImageDownload, ImportedIdentity, ImportedTpm,
-    IncomingPlacement, InstanceDetail, InstanceSettings, InternetAccess, IssuedCertificate, KeyCondition,
-    KeyDetail, KeyProblem, Layout, Mac, MachineType, MeteredPeriod, Meters, MigrationDetail, MigrationMember,
-    MigrationTraits, ModelDetail, ModelFootprint, NatGatewayDetail, NicDetail, Object, ObservedState,
-    OffCause, OpenInterval, OrderChallenges, OrderFailure, Owner, PendingBootVolume, PendingChange,
-    PendingDataVolume, PendingSize, Placement, Preflight, Proof, ProxyState, PublicIpDetail, ReadError,
-    RefusedBackups, RescueMode, RescueSystem, RestoredFrom, RetainedCertificate, SavedGroup, SavedMetadata,
-    SavedNic, SavedPublicIp, ScheduleDetail, ServedCertificate, ServiceDetail, ServiceReport, ServiceState,
-    SessionDetail, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel,
-    StoredPasskey, TargetDetail, UserDetail, VolumeBackups, VolumeDetail, WrappedKey,
+    AbortRequest, AccessState, AccountDetail, AlertKey, AwaitedChanges, BackupDetail, BackupDisk,
+    BackupGeneration, BalancerDetail, BlocklistEntry, BlocksDetail, CdFile, CephRevocation,
+    CertificateDetail, ChannelDetail, CopiedFrom, CpuFeatures, CpuModel, CustomerKey, DesiredPower,
+    DetachingDisk, Detail, DownloadProgress, DrainDetail, EncryptedUpload, EndpointRollout, EngineSettings,
+    EventType, Failure, Fence, FenceObstacle, GatewayReport, GuestImpact, Hardware, HardwareDisk,
+    HardwareNic, HostAddresses, HostAssignment, HostCredential, HostDetail, ImageCapture, ImageDetail,
+    ImageDownload, ImportedIdentity, ImportedTpm, IncomingPlacement, InstanceDetail, InstanceSettings,
+    InternetAccess, IssuedCertificate, KeyCondition, KeyDetail, KeyProblem, Layout, Mac, MachineType,
+    MeteredPeriod, Meters, MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, ModelFootprint,
+    NatGatewayDetail, NicDetail, Object, ObservedState, OffCause, OpenInterval, OrderChallenges,
+    OrderFailure, Owner, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize, Placement,
+    Preflight, Proof, ProxyState, PublicIpDetail, ReadError, RefusedBackups, RescueMode, RescueSystem,
+    RestoredFrom, RetainedCertificate, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail,
+    ServedCertificate, ServiceDetail, ServiceReport, ServiceState, SessionDetail, SnapshotDetail,
+    SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel, StoredPasskey, TargetDetail,
+    TenantDetail, UserDetail, VolumeBackups, VolumeDetail, WrappedKey,
 };
 #[cfg(feature = "planted")]
 pub use self::core::planted::plant;

@@ -73,6 +73,9 @@ struct TokenClaims {
     /// The session of an API token from `rempart login`.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     sid: Option<Uuid>,
+    /// Whether an operator needs no second factor with this API token.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    emergency: bool,
 }
 
 /// A verified, unexpired one-time token.
@@ -167,6 +170,17 @@ impl TokenAuthority {
         self.sign(audience, subject, None, None, lifetime)
     }
 
+    /// Issues an API token with which an operator needs no second factor. Only root on a controller gets one.
+    pub fn issue_emergency(
+        &self,
+        subject: &str,
+        lifetime: Duration,
+    ) -> Result<String, jsonwebtoken::errors::Error> {
+        Ok(self
+            .issue_for(TokenAudience::Api, subject, lifetime, &serde_json::json!({ "emergency": true }))?
+            .0)
+    }
+
     /// Issues a one-time token; see [`OneTimeToken`].
     pub fn issue_once(
         &self,
@@ -196,6 +210,7 @@ impl TokenAuthority {
             jti,
             zone: zone.map(str::to_owned),
             sid: None,
+            emergency: false,
         };
         jsonwebtoken::encode(&Header::new(Algorithm::EdDSA), &claims, &self.encoding_key)
     }
@@ -235,8 +250,12 @@ impl TokenAuthority {
 
     /// Verifies an API token like [`verify`](Self::verify).
     pub(super) fn verify_api(&self, token: &str) -> Result<CachedToken, String> {
-        let TokenClaims { sub, iat, exp, sid, .. } = self.claims(TokenAudience::Api, token)?;
-        let proof = sid.map_or(Proof::Own { issued_unix_s: iat }, |id| Proof::Session { id });
+        let TokenClaims { sub, iat, exp, sid, emergency, .. } = self.claims(TokenAudience::Api, token)?;
+        let proof = match sid {
+            Some(id) => Proof::Session { id },
+            None if emergency => Proof::Emergency { issued_unix_s: iat },
+            None => Proof::Own { issued_unix_s: iat },
+        };
         Ok(CachedToken { subject: sub.into(), proof, expires_unix_s: exp, stale_from: None })
     }
 

@@ -23,9 +23,10 @@ use super::cache::{CachedToken, TokenCache};
 use super::fetch::{IssuerClient, SignInEndpoints};
 use super::keys::{KeyChoice, KeySet};
 use super::settings::IssuerSettings;
-use super::{INVALID_JWT_MESSAGE, Proof, jwt_error_message};
+use super::{INVALID_JWT_MESSAGE, jwt_error_message};
 
 mod code_flow;
+mod factors;
 
 /// Minimum interval between fetches triggered by tokens.
 const REFRESH_COOLDOWN: Duration = Duration::from_secs(5);
@@ -191,7 +192,7 @@ impl OidcIssuer {
         let expires = claims.get("exp").and_then(|exp| exp.as_u64().or_else(|| whole_seconds(exp.as_f64()?)));
         Ok(CachedToken {
             subject: format!("{}:{subject}", self.settings.prefix).into(),
-            proof: Proof::Foreign,
+            proof: factors::proof_of(&claims, &self.settings.second_factor_acr),
             expires_unix_s: expires.unwrap_or_default(),
             stale_from: fetched.checked_add(self.settings.keys_max_age()),
         })

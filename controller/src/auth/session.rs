@@ -83,6 +83,9 @@ impl Principal {
         // An external issuer does not revoke tokens, so revoking the subject's built-in tokens must end these sessions too.
         let proof = match &self.proof {
             Proof::Foreign => Proof::Own { issued_unix_s: now },
+            &Proof::Provider { has_second_factor, .. } => {
+                Proof::Provider { has_second_factor, signed_in_unix_s: Some(now) }
+            }
             known => known.clone(),
         };
         Principal {

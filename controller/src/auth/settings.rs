@@ -34,6 +34,9 @@ pub struct IssuerSettings {
     /// Claim that is the subject.
     #[serde(default = "sub")]
     pub subject_claim: String,
+    /// Values of the claim `acr` that mean a sign-in with a second factor. The web console asks for them.
+    #[serde(default)]
+    pub second_factor_acr: Vec<String>,
     /// JWKS URL; overrides the discovery document.
     pub jwks_url: Option<IssuerUrl>,
     /// Display name on the sign-in page; defaults to the prefix.
@@ -176,6 +179,12 @@ impl IssuerSettings {
         self.web_secret()?;
         if !(1..=64).contains(&self.subject_claim.len()) {
             return Err("subject-claim must be the name of a claim".to_owned());
+        }
+        if self.second_factor_acr.iter().any(|level| level.is_empty() || level.contains(char::is_whitespace))
+        {
+            return Err(
+                "second-factor-acr must be a list of values of the claim acr, each without spaces".to_owned()
+            );
         }
         if !(1..=86_400).contains(&self.refresh_seconds) {
             return Err("refresh-seconds must be between 1 and 86400".to_owned());

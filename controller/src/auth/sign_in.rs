@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::authority::{ExtendedToken, TokenAudience};
 use super::issuer::OidcIssuer;
-use super::{Authenticator, Principal, Proof};
+use super::{Authenticator, Principal};
 
 /// Time a user has to sign in at the provider.
 pub const ATTEMPT_LIFETIME: Duration = Duration::from_secs(15 * 60);
@@ -125,10 +125,10 @@ impl Authenticator {
             ("redirect_uri", redirect),
             ("code_verifier", &attempt.verifier),
         ];
-        let (subject, names) = issuer.identify(&form, &attempt.nonce).await?;
+        let (subject, proof, names) = issuer.identify(&form, &attempt.nonce).await?;
         super::check_subject(&subject)?;
         // Only the session lifetime limits this: the provider is not consulted again.
-        let proven = Principal { subject: subject.into(), proof: Proof::Foreign, expires_unix_s: u64::MAX };
+        let proven = Principal { subject: subject.into(), proof, expires_unix_s: u64::MAX };
         Ok(SignedInUser { principal: proven, names, next: attempt.next })
     }
 

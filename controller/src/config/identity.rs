@@ -97,6 +97,9 @@ pub struct TokenArgs {
     /// Lifetime of the token, in seconds.
     #[arg(long, default_value_t = 3600)]
     pub lifetime_seconds: u64,
+    /// Let an operator act without a second factor, even if one is required. The audit trail then records the token's use.
+    #[arg(long)]
+    pub emergency: bool,
 }
 
 /// Tokens other than those for the REST API.

@@ -154,7 +154,7 @@ impl ConsoleBroker {
     /// Builds the caller of a relayed request, whom the relaying replica has just authenticated.
     pub(super) fn authenticated(&self, subject: String) -> Caller {
         let operates = self.service.is_operator(&subject);
-        Caller { subject, proof: Proof::Foreign, operates }
+        Caller { subject, proof: Proof::Vouched, operates }
     }
 
     /// Records the token's redemption in the log, which also audits it. Never retried: a retry answered from the log would admit the

@@ -72,6 +72,11 @@ impl From<ServiceError> for ConsoleError {
             ServiceError::Refused(refusal) if refusal.class == RefusalClass::NotFound => {
                 ConsoleError::NotFound(refusal.detail)
             }
+            ServiceError::Refused(refusal)
+                if refusal.code == Some(rempart_api::ErrorCode::SecondFactorRequired) =>
+            {
+                ConsoleError::Forbidden(refusal.detail)
+            }
             ServiceError::Refused(refusal) => ConsoleError::Conflict(refusal.detail),
             ServiceError::Fault(Fault::Internal(message)) => ConsoleError::Internal(message),
             other => {

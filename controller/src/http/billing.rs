@@ -28,7 +28,7 @@ struct StatementQuery {
 
 pub(super) async fn list_prices(context: RequestContext, request: HttpRequest) -> HttpResult {
     let caller = caller(&context, request.headers()).await?;
-    let state = context.settings.service.sync_as(&caller, |_| true).await?;
+    let state = context.settings.service.state_for(&caller).await?;
     Ok(axum::Json(statements::current_prices(&state)).into_response())
 }
 

@@ -311,7 +311,8 @@ async fn caller(context: &RequestContext, headers: &HeaderMap) -> Result<Caller,
 /// Like [`caller`], and refuses everyone but operators.
 async fn operator(context: &RequestContext, headers: &HeaderMap) -> Result<Caller, ApiError> {
     let caller = caller(context, headers).await?;
-    if caller.operates { Ok(caller) } else { Err(ServiceError::Forbidden.into()) }
+    context.settings.service.check_operator(&caller).await?;
+    Ok(caller)
 }
 
 /// Returns the current state to an administrator of `tenant`, or without one to an operator.
@@ -339,7 +340,9 @@ fn check_served(context: &RequestContext, caller: &Caller) -> Result<(), ApiErro
 async fn authenticate(context: &RequestContext, headers: &HeaderMap) -> Result<Principal, ApiError> {
     let settings = &context.settings;
     let credential = Credential::from_headers(headers, context.reads, session::SESSION.name(settings))?;
-    let proven = credential.authenticate(&settings.authenticator).await.map_err(ApiError::Unauthenticated)?;
+    let mut proven =
+        credential.authenticate(&settings.authenticator).await.map_err(ApiError::Unauthenticated)?;
+    proven.proof = proven.proof.as_of(settings.service.cluster_version());
     context.set_subject(&proven.subject);
     context.admit(&proven.subject)?;
     session::check_not_ended(settings, &credential, &proven).await?;

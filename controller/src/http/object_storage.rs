@@ -74,7 +74,9 @@ pub(super) async fn create_bucket(context: RequestContext, mut request: HttpRequ
     let (caller, urn, _) = target(&context, &mut request).await?;
     let service = &context.settings.service;
     // A caller without the permission learns nothing else, not even that the body is malformed.
-    service.sync_as(&caller, |state| state.is_allowed(&caller.subject, &urn, VerbSet::PUT)).await?;
+    service
+        .sync_as(&caller, Some(urn.tenant()), |state| state.is_allowed(&caller.subject, &urn, VerbSet::PUT))
+        .await?;
     let (head, body) = request.into_parts();
     let bucket: CreateBucket = read_json(&head.headers, body).await?;
     to_the_end(async move {

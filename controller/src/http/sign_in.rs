@@ -62,10 +62,11 @@ pub(super) async fn handle_callback(context: RequestContext, request: HttpReques
     let attempt = cookie_value(request.headers(), SIGN_IN.name(settings));
     let returned: CallbackParams = query(request.uri());
     let finished = settings.authenticator.finish_sign_in(attempt, returned, &redirect_uri(settings)).await;
-    let user = match finished {
+    let mut user = match finished {
         Ok(user) => user,
         Err(why) => return Ok(not_signed_in(settings, &why).await),
     };
+    user.principal.proof = user.principal.proof.as_of(settings.service.cluster_version());
     context.set_subject(&user.principal.subject);
     if let Some(quota) = settings.self_service.quota_for(&user.principal.subject) {
         let caller = caller_of(&context, &user.principal);

@@ -14,7 +14,7 @@ use rempart_api::region::{Discovery, Endpoint};
 use rempart_api::{self as api, Provider};
 
 use super::session::logins;
-use super::users::{ceremonies, confirmation, invitations, members};
+use super::users::{access, ceremonies, confirmation, invitations, members};
 use super::{
     HttpSettings, assistant, audit_trail, backup, billing, cluster, console, distributions, docs, download,
     dry_run, events, fleet_network, instance_metrics, manual, object_storage, openapi, operate, recovery,
@@ -107,6 +107,12 @@ pub(super) static TABLE: LazyLock<Vec<StaticRoute>> = LazyLock::new(|| {
             .get(Administrators, members::list)
             .post(Owners, members::invite)
             .delete(Owners, members::remove),
+        at(api::access::TENANT_ACCESS)
+            .get(Administrators, access::report_on_tenant)
+            .post(Owners, access::set_tenant_policy),
+        at(api::access::INSTALLATION_ACCESS)
+            .get(Operators, access::report_on_installation)
+            .post(Operators, access::set_installation_policy),
         at(console::CONSOLE).post(Power, console::create_token).get(ConsoleToken, console::open),
         at(console::LOG).get(Power, console::read_log),
         at(console::IDENTITY).get(Power, console::read_identity),

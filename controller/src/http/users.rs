@@ -2,6 +2,7 @@
 //!
 //! Secrets exist only in requests and responses. This module hashes them, so neither the leader nor the log sees one.
 
+pub(super) mod access;
 pub(super) mod ceremonies;
 pub(super) mod confirmation;
 pub(super) mod invitations;

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use rempart_api::Kind;
+use rempart_api::access::{CredentialKind, SecondFactorRule};
 use rempart_api::session::SessionClient;
 use rempart_api::user::SUBJECT_PREFIX;
 use rempart_model::{
-    ApplyResult, AuditCommand, BatchOrigin, BatchStep, BillingCommand, ClusterVersion, Command, Envelope,
-    FailoverStep, MemberEvent, NetworkCommand, Object, RefusedCall, ReplicaIntent, SessionCommand, State,
-    UserEvent, audit_changes,
+    AccessCommand, ApplyResult, AuditCommand, BatchOrigin, BatchStep, BillingCommand, ClusterVersion,
+    Command, Envelope, FailoverStep, MemberEvent, NetworkCommand, Object, RefusedCall, ReplicaIntent,
+    SessionCommand, State, UserEvent, audit_changes,
 };
 
 use super::to_text;
@@ -93,6 +94,7 @@ pub(super) fn audit_rows(
             });
             std::iter::once((action, format!("{subject}: {}", command.tenant))).chain(written).collect()
         }
+        Command::Access(command) => access_actions(command),
         command => action_of(command).into_iter().collect(),
     };
     let has_put = actions.iter().any(|(action, _)| *action == "put");
@@ -316,8 +318,27 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
         | Command::Backup(_)
         | Command::Batch(_)
         | Command::Member(_)
+        | Command::Access(_)
         | Command::Digest(_) => return None,
     })
+}
+
+fn access_actions(command: &AccessCommand) -> Vec<(&'static str, String)> {
+    match command {
+        AccessCommand::Require { urn, rule } => {
+            let action = match rule {
+                SecondFactorRule::Nobody => "waive-second-factor",
+                SecondFactorRule::Operators => "require-second-factor-of-operators",
+                SecondFactorRule::Everyone => "require-second-factor",
+            };
+            vec![(action, urn.to_string())]
+        }
+        AccessCommand::Used(uses) => uses
+            .iter()
+            .filter(|used| used.credential == CredentialKind::EmergencyToken)
+            .map(|used| ("accept-emergency-token", used.subject.clone()))
+            .collect(),
+    }
 }
 
 fn session_action(command: &SessionCommand) -> (&'static str, String) {

@@ -1,4 +1,5 @@
-//! Keeps a token of the first operator in a file, for root's CLI on this server.
+//! Keeps a token of the first operator in a file, for root's CLI on this server. It is an emergency token, so root needs no
+//! second factor.
 //!
 //! The packaged service has that file in memory. A token in the CLI's configuration would be readable on a stolen disk.
 
@@ -8,7 +9,6 @@ use anyhow::Context as _;
 use rempart_mutual_tls::file::write_secret;
 
 use super::background::BackgroundTasks;
-use crate::auth::TokenAudience;
 use crate::config::RunArgs;
 use crate::pki::ClusterDir;
 
@@ -27,7 +27,7 @@ pub(super) fn spawn(
     let Some(operator) = settings.operators.first().cloned() else { return Ok(()) };
     let issuer = dir.issuer()?;
     let renew = move || {
-        let token = issuer.issue(TokenAudience::Api, &operator, LIFETIME)?;
+        let token = issuer.issue_emergency(&operator, LIFETIME)?;
         write_secret(&path, token.as_bytes()).context("writing the file of the setting operator-token-file")
     };
     renew()?;

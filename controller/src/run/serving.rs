@@ -103,6 +103,7 @@ impl RunningController {
         }
         let refusals = services.http.refusal_recorder.clone().run(services.service.clone());
         background.spawn("refusal recorder", replica.once_served(refusals));
+        background.spawn("use recorder", services.service.clone().record_uses());
         let authenticator = services.authenticator.clone();
         background.spawn("issuer key refresh", async move { authenticator.refresh_keys_forever().await });
         background.spawn("certificate renewal", pki::keep_certificate(cluster_dir, keys.clone()));

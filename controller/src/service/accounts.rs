@@ -34,7 +34,7 @@ impl Service {
     /// Returns a State with all acknowledged writes, unless the caller's credential has been revoked in it.
     pub(crate) async fn state_for(&self, caller: &Caller) -> Result<Arc<State>, ServiceError> {
         let state = self.state_for_sign_in().await?;
-        check_proof(&state, caller).map(|()| state)
+        check_unrevoked(&state, caller).map(|()| state)
     }
 
     /// Returns whether a session holds. It catches up only before it denies that, because the session may just have started elsewhere.
@@ -45,6 +45,6 @@ impl Service {
 }
 
 /// Checks that the caller's credential has not been revoked.
-pub(super) fn check_proof(state: &State, caller: &Caller) -> Result<(), ServiceError> {
+pub(super) fn check_unrevoked(state: &State, caller: &Caller) -> Result<(), ServiceError> {
     if state.accepts_proof(&caller.subject, &caller.proof) { Ok(()) } else { Err(ServiceError::Revoked) }
 }

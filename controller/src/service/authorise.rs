@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::Service;
-use super::accounts::check_proof;
+use super::accounts::check_unrevoked;
 use super::call::{Call, Request};
 use super::error::ServiceError;
 use crate::auth::Proof;
@@ -36,7 +36,7 @@ pub struct Caller {
 ///
 /// Being an operator grants no permissions inside a tenant, and a tenant's roles grant none outside it.
 pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<bool, ServiceError> {
-    check_proof(state, caller)?;
+    check_unrevoked(state, caller)?;
     let urn = call.urn();
     let operator = caller.operates;
     let subject = caller.subject.as_str();
@@ -46,7 +46,10 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
         // Operators need to see the progress of a stuck resource to repair it.
         _ if operator && matches!(call, Call::Explain { .. }) => true,
         // The members of a deleted tenant can change nothing, and its deletion waits for these objects.
-        _ if operator && is_purge && state.is_abandoned_account(urn) => return Ok(true),
+        _ if operator && is_purge && state.is_abandoned_account(urn) => {
+            state.check_second_factor(None, &caller.proof)?;
+            return Ok(true);
+        }
         // A trace reveals security group rules.
         _ if matches!(call, Call::Trace { .. }) => {
             may() && state.is_allowed(subject, &urn.sibling(Kind::SecurityGroup, ""), VerbSet::LIST)
@@ -83,6 +86,7 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
                 // The invitation's secret is the permission.
                 MemberEvent::Join { .. } => true,
             },
+            Call::RequireSecondFactor { .. } => state.owns(urn.name(), subject),
             _ => operator || (matches!(call, Call::Get { .. } | Call::Explain { .. }) && may()),
         },
         Kind::Session => false,
@@ -112,15 +116,60 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
     if !allowed {
         return Err(ServiceError::Forbidden);
     }
+    // Only a caller who has the permission learns that a second factor is required.
+    match capacity(caller, call) {
+        Capacity::Anyone => {}
+        Capacity::Operator => state.check_second_factor(None, &caller.proof)?,
+        Capacity::Member(tenant) => state.check_second_factor(Some(tenant), &caller.proof)?,
+    }
+    if let Call::RequireSecondFactor { urn, rule } = call {
+        let tenant = (urn.kind() == Kind::Tenant).then(|| urn.name());
+        state.check_caller_complies(tenant, *rule, &caller.proof)?;
+    }
     let tenant = if matches!(call, Call::Member(_)) { urn.name() } else { urn.tenant() };
     if call.is_write() || call.is_planned() {
         check_not_suspended(state, tenant)?;
     }
-    Ok(operator)
+    // An operator without a required second factor sees their own tenants as any other member does.
+    Ok(operator && state.check_second_factor(None, &caller.proof).is_ok())
+}
+
+/// The capacity in which a caller makes an authorised call. It decides which rule on second factors applies.
+enum Capacity<'a> {
+    /// The call needs no permission, such as signing out or reading the shared catalogue.
+    Anyone,
+    Operator,
+    Member(&'a str),
+}
+
+fn capacity<'a>(caller: &Caller, call: &'a Call) -> Capacity<'a> {
+    let urn = call.urn();
+    let is_operators_call = match call {
+        Call::Member(command) => matches!(command.event, MemberEvent::Onboard { .. }),
+        Call::RequireSecondFactor { .. } => urn.kind() == Kind::Region,
+        Call::Explain { .. } => true,
+        // The writes of a batch are authorised one by one.
+        Call::SignIn { .. }
+        | Call::Session(..)
+        | Call::Login(..)
+        | Call::CarryOut { .. }
+        | Call::Batch { .. } => {
+            return Capacity::Anyone;
+        }
+        // A browser reads the region to check its session.
+        _ if urn.kind() == Kind::Region && !call.is_write() => return Capacity::Anyone,
+        _ => ["", SHARED_TENANT].contains(&urn.tenant()),
+    };
+    match urn.kind() {
+        _ if caller.operates && is_operators_call => Capacity::Operator,
+        Kind::Tenant => Capacity::Member(urn.name()),
+        _ if ["", SHARED_TENANT].contains(&urn.tenant()) => Capacity::Anyone,
+        _ => Capacity::Member(urn.tenant()),
+    }
 }
 
 /// Refuses to delete an account that the setting `operators` names, or its tenant. The next account of that name would be an operator.
-pub(super) fn check_no_operator_deleted(operators: &[String], call: &Call) -> Result<(), ServiceError> {
+fn check_no_operator_deleted(operators: &[String], call: &Call) -> Result<(), ServiceError> {
     if !matches!(call, Call::Delete { .. } | Call::Workflow { workflow: Workflow::Delete(_), .. }) {
         return Ok(());
     }
@@ -161,6 +210,23 @@ pub(super) fn visible_part(state: &State, caller: &Caller, from: &Urn) -> Visibi
 }
 
 impl Service {
+    /// Like [`authorise`], with the checks that need the settings. Also notes the use of the caller's permissions.
+    pub(super) fn authorise_call(
+        &self,
+        state: &State,
+        caller: &Caller,
+        call: &Call,
+    ) -> Result<bool, ServiceError> {
+        let is_operator = authorise(state, caller, call)?;
+        check_no_operator_deleted(&self.inner.settings.operators, call)?;
+        match capacity(caller, call) {
+            Capacity::Anyone => {}
+            Capacity::Operator => self.note_use(state, caller, None),
+            Capacity::Member(tenant) => self.note_use(state, caller, Some(tenant)),
+        }
+        Ok(is_operator)
+    }
+
     /// Checks that `caller` is authorised for `call`, without executing it.
     ///
     /// # Errors

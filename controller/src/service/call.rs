@@ -2,6 +2,7 @@
 
 mod page;
 
+use rempart_api::access::SecondFactorRule;
 use rempart_api::action::{InstanceAction, Resize};
 use rempart_api::fleet::{Orphans, Repair};
 use rempart_api::migration::DrainFallback;
@@ -221,6 +222,13 @@ pub enum Call {
     Login(Urn, LoginCall),
     /// Changes the members of a tenant.
     Member(Box<rempart_model::MemberCommand>),
+    /// Sets the people who need a second factor.
+    RequireSecondFactor {
+        /// The tenant, or the region for the whole installation.
+        urn: Urn,
+        /// The new rule.
+        rule: SecondFactorRule,
+    },
     /// Redeems the one-time id of a plan that the caller's assistant executes.
     CarryOut {
         /// The plan's region.
@@ -316,6 +324,7 @@ impl Call {
             Call::Workflow { urn, workflow, .. } => {
                 ClusterVersion(workflow.info().since.max(urn.kind().since()))
             }
+            Call::RequireSecondFactor { .. } => ClusterVersion::WITH_SECOND_FACTORS,
             Call::Batch { writes, .. } => writes.iter().map(Call::since).max().unwrap_or_default(),
             _ => ClusterVersion::FIRST,
         }
@@ -332,6 +341,7 @@ impl Call {
             | Call::FillModel(_)
             | Call::User(_)
             | Call::Member(_)
+            | Call::RequireSecondFactor { .. }
             | Call::Unlock { .. } => VerbSet::PUT,
             Call::Delete { .. }
             | Call::Workflow {
@@ -388,6 +398,7 @@ impl Call {
             | Call::SignIn { region: urn, .. }
             | Call::Session(urn, _)
             | Call::Login(urn, _)
+            | Call::RequireSecondFactor { urn, .. }
             | Call::CarryOut { region: urn, .. } => urn,
             Call::FillModel(command) => &command.urn,
             Call::User(command) => &command.urn,

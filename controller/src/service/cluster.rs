@@ -9,15 +9,14 @@ use std::time::Duration;
 use rempart_api::billing::{Month, Treatment};
 use rempart_api::cluster::{ExposureReport, MachineReport, ReplicaList};
 use rempart_model::{
-    AuditCommand, Command, Envelope, Message, NetworkCommand, RecoveryCommand, Refusal, RefusalClass,
-    ReplicaCommand, ReplicaIntent, ResumeCommand, State, message,
+    AccessCommand, AccessUse, AuditCommand, Command, Envelope, Message, NetworkCommand, RecoveryCommand,
+    Refusal, RefusalClass, ReplicaCommand, ReplicaIntent, ResumeCommand, State, message,
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 use uuid::Uuid;
 
-use super::accounts::check_proof;
 use super::error::{Fault, ServiceError};
 use super::{CALL_TIMEOUT, Caller, Service};
 use crate::auth::Proof;
@@ -75,6 +74,8 @@ pub enum ClusterCall {
     CloseMonth(Month, Treatment),
     /// Adds to the audit trail, on behalf of a controller. No route lets a client choose this call.
     Audit(Box<AuditCommand>),
+    /// Records the use of credentials, on behalf of a controller. No route lets a client choose this call.
+    RecordUses(Vec<AccessUse>),
     /// Records that the caller receives the recovery kit, or requests a backup to the backup targets.
     Recovery(Box<RecoveryCommand>),
     /// Lets a restored cluster accept writes again.
@@ -139,18 +140,19 @@ impl Service {
     /// # Errors
     /// A refusal, or a control plane fault.
     pub async fn record_audit(&self, command: AuditCommand) -> Result<(), ServiceError> {
+        self.call_as_system(ClusterCall::Audit(Box::new(command))).await
+    }
+
+    pub(super) async fn call_as_system(&self, call: ClusterCall) -> Result<(), ServiceError> {
         let caller = Caller { subject: "system".to_owned(), proof: Proof::default(), operates: false };
-        let request = ClusterRequest { id: mint(), caller, call: ClusterCall::Audit(Box::new(command)) };
+        let request = ClusterRequest { id: mint(), caller, call };
         Box::pin(self.cluster(request)).await.map(drop)
     }
 
     /// Lists the controllers from local knowledge, without a leader.
     async fn list_locally(&self, caller: &Caller) -> Result<ClusterReply, ServiceError> {
         let state = self.inner.replica.state();
-        check_proof(&state, caller)?;
-        if !caller.operates {
-            return Err(ServiceError::Forbidden);
-        }
+        self.check_access(&state, caller, None, caller.operates)?;
         let mut list = self.replicas(&state).await;
         let id = self.inner.node.replica_id();
         list.warning = Some(match self.is_cluster_member() {
@@ -206,15 +208,16 @@ impl Service {
         }
         self.linearize().await?;
         let state = self.inner.replica.state();
-        if !matches!(request.call, ClusterCall::Audit(_)) {
-            check_proof(&state, &request.caller)?;
-            if !request.caller.operates {
-                return Err(ServiceError::Forbidden);
-            }
+        if !matches!(request.call, ClusterCall::Audit(_) | ClusterCall::RecordUses(_)) {
+            self.check_access(&state, &request.caller, None, request.caller.operates)?;
         }
         match &request.call {
             ClusterCall::Audit(command) => {
                 self.propose_change(request, Command::Audit(command.clone())).await
+            }
+            ClusterCall::RecordUses(uses) => {
+                self.propose_change(request, Command::Access(Box::new(AccessCommand::Used(uses.clone()))))
+                    .await
             }
             ClusterCall::Recovery(command) => {
                 self.propose_change(request, Command::Recovery(command.clone())).await

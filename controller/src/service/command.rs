@@ -2,8 +2,8 @@
 
 use rempart_api::Urn;
 use rempart_model::{
-    AdoptCommand, Command, DeleteCommand, FillCommand, HostCommand, InstanceCommand, MigrationCommand,
-    PowerCommand, PutCommand, RedeemCommand, RevertCommand, Spec, State,
+    AccessCommand, AdoptCommand, Command, DeleteCommand, FillCommand, HostCommand, InstanceCommand,
+    MigrationCommand, PowerCommand, PutCommand, RedeemCommand, RevertCommand, Spec, State,
 };
 
 use super::call::{Body, Call};
@@ -73,6 +73,9 @@ impl Service {
             }),
             Call::Session(_, command) => Command::Session(command.clone()),
             Call::Member(command) => Command::Member(command.clone()),
+            Call::RequireSecondFactor { urn, rule } => {
+                Command::Access(Box::new(AccessCommand::Require { urn: urn.clone(), rule: *rule }))
+            }
             Call::SignIn { region, link, purpose } => Command::Redeem(RedeemCommand {
                 token: link.clone(),
                 purpose: purpose.as_deref().unwrap_or("web session").to_owned(),

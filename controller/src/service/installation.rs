@@ -163,6 +163,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         *versions.entry(host.host.agent_version.clone()).or_default() += 1;
     }
     Installation {
+        workspace_keys: state.workspace_key_counts(),
         region: state.core().region.to_string(),
         well: findings.iter().all(|finding| finding.urgency == Urgency::Note),
         findings,

@@ -6,6 +6,7 @@
 //!   read:   ReadIndex from the leader -> wait until applied here -> authorise -> view
 //! ```
 
+mod access;
 mod accounts;
 mod authorise;
 mod call;
@@ -109,6 +110,7 @@ struct Inner {
     observed: Observations,
     lists: list::ListState,
     logins: logins::PendingLogins,
+    pending_uses: access::PendingUses,
     views: Arc<ViewCache>,
     /// Read index requests, shared between concurrent reads.
     read_indexes: SharedReads<Result<u64, ServiceError>>,
@@ -163,6 +165,7 @@ impl Service {
                 observed,
                 lists: list::ListState::new(views.clone()),
                 logins: logins::PendingLogins::default(),
+                pending_uses: access::PendingUses::default(),
                 views,
                 read_indexes: SharedReads::new(),
                 outage: OutageTracker::default(),
@@ -466,9 +469,7 @@ impl Service {
     }
 
     fn authorise(&self, state: &State, request: &Request) -> Result<bool, ServiceError> {
-        let is_operator = authorise::authorise(state, &request.caller, &request.call)?;
-        authorise::check_no_operator_deleted(&self.inner.settings.operators, &request.call)?;
-        Ok(is_operator)
+        self.authorise_call(state, &request.caller, &request.call)
     }
 }
 

@@ -124,7 +124,9 @@ impl Service {
         urn: &Urn,
         verbs: VerbSet,
     ) -> Result<Arc<State>, ServiceError> {
-        let state = self.sync_as(caller, |state| state.is_allowed(&caller.subject, urn, verbs)).await?;
+        let state = self
+            .sync_as(caller, Some(urn.tenant()), |state| state.is_allowed(&caller.subject, urn, verbs))
+            .await?;
         if verbs != VerbSet::GET {
             check_not_suspended(&state, urn.tenant())?;
         }

@@ -42,7 +42,7 @@ impl Service {
     /// # Errors
     /// A missing permission, or a control plane fault.
     pub async fn sync_as_operator(&self, caller: &Caller) -> Result<Arc<State>, ServiceError> {
-        self.sync_as(caller, |_| caller.operates).await
+        self.sync_as(caller, None, |_| caller.operates).await
     }
 
     /// Does the same for a tenant administrator: a caller who may list the tenant's role assignments.
@@ -55,7 +55,10 @@ impl Service {
         tenant: &str,
     ) -> Result<Arc<State>, ServiceError> {
         let assignments = Urn::in_tenant(Kind::RoleAssignment, tenant, "");
-        self.sync_as(caller, |state| state.is_allowed(&caller.subject, &assignments, VerbSet::LIST)).await
+        self.sync_as(caller, Some(tenant), |state| {
+            state.is_allowed(&caller.subject, &assignments, VerbSet::LIST)
+        })
+        .await
     }
 
     /// Returns the instances of a tenant that one of its members may read.
@@ -64,7 +67,7 @@ impl Service {
         caller: &Caller,
         tenant: &str,
     ) -> Result<Vec<Arc<Object>>, ServiceError> {
-        let state = self.sync_as(caller, |state| state.knows(tenant, &caller.subject)).await?;
+        let state = self.sync_as(caller, Some(tenant), |state| state.knows(tenant, &caller.subject)).await?;
         let instances = state.of_tenant(Kind::Instance, tenant);
         Ok(instances
             .filter(|instance| state.is_allowed(&caller.subject, &instance.urn, VerbSet::GET))
@@ -83,8 +86,9 @@ impl Service {
 
     /// Returns a resource of a tenant to a caller who may read it.
     pub(crate) async fn readable(&self, caller: &Caller, urn: &Urn) -> Result<Arc<Object>, ServiceError> {
-        let state =
-            self.sync_as(caller, |state| state.is_allowed(&caller.subject, urn, VerbSet::GET)).await?;
+        let state = self
+            .sync_as(caller, Some(urn.tenant()), |state| state.is_allowed(&caller.subject, urn, VerbSet::GET))
+            .await?;
         state.get(urn).cloned().ok_or_else(|| ServiceError::not_found(urn))
     }
 
@@ -103,14 +107,17 @@ impl Service {
         Json::of(&view_in(state, &opened, &requested_urn, show, context))
     }
 
-    /// Returns a State with all acknowledged writes, if the caller's credential is valid in it and `may` holds.
+    /// Returns a State with all acknowledged writes, if `may` holds in it, and the caller's credential suffices for `tenant`, or
+    /// without one for an operator.
     pub(crate) async fn sync_as(
         &self,
         caller: &Caller,
+        tenant: Option<&str>,
         may: impl Fn(&State) -> bool,
     ) -> Result<Arc<State>, ServiceError> {
-        let state = self.state_for(caller).await?;
-        if may(&state) { Ok(state) } else { Err(ServiceError::Forbidden) }
+        let state = self.state_for_sign_in().await?;
+        self.check_access(&state, caller, tenant, may(&state))?;
+        Ok(state)
     }
 
     /// Returns once everything acknowledged before this call is in this replica's State.

@@ -9,6 +9,7 @@ use rempart_model::{RefusalClass, SHARED_TENANT, State, canonical_tenant};
 use uuid::Uuid;
 
 use super::{Body, Call, Caller, Request, Service, ServiceError};
+use crate::auth::Proof;
 
 /// Maximum length of a tenant name derived from a user's name.
 const MAX_NAME_LENGTH: usize = 40;
@@ -52,7 +53,8 @@ impl Service {
         quota: &Quota,
     ) -> Result<Option<String>, ServiceError> {
         // The operator has authorised this by enabling self-service.
-        let caller = Caller { operates: true, ..user.clone() };
+        let proof = Proof::Vouched.as_of(self.cluster_version());
+        let caller = Caller { subject: user.subject.clone(), proof, operates: true };
         let spec = TenantSpec {
             owners: vec![user.subject.clone()],
             subjects: None,

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::call::{Call, Reply, Request};
-use super::{Fault, Service, ServiceError, authorise};
+use super::{Fault, Service, ServiceError};
 use crate::pki::Sealer;
 use crate::raft::Proposal;
 use crate::replica::{mint, now};
@@ -116,8 +116,7 @@ impl Service {
         let mut planner = Planner::new(state, BatchOrigin::Client, context);
         for (position, call) in writes.iter().enumerate() {
             let mut add = || {
-                authorise::authorise(planner.state(), &request.caller, call)?;
-                authorise::check_no_operator_deleted(&self.inner.settings.operators, call)?;
+                self.authorise_call(planner.state(), &request.caller, call)?;
                 let command = self.command(planner.state(), call)?;
                 planner.state().check_version(command.since())?;
                 call.kept_from(state).into_iter().for_each(|existing| planner.depend_on(existing));

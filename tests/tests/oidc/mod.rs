@@ -1,7 +1,8 @@
 //! Tests which OpenID Connect tokens a real controller accepts, and how it refuses the others.
 
-mod issuer;
+pub(crate) mod issuer;
 mod provider;
+mod second_factor;
 mod sign_in;
 mod token_formats;
 
@@ -37,7 +38,7 @@ async fn fixture(issuers: &[String]) -> Fixture {
     Fixture { _dir: dir, cluster, http, url }
 }
 
-fn issuer_entry(issuer: &Issuer, prefix: &str, more: &str) -> String {
+pub(crate) fn issuer_entry(issuer: &Issuer, prefix: &str, more: &str) -> String {
     format!(
         "[[issuer]]\nurl = {:?}\naudience = \"rempart\"\nalgorithms = [\"ES256\", \"RS256\"]\nprefix = {prefix:?}\n{more}\n",
         issuer.url

@@ -7,19 +7,19 @@ use serde_json::{Value, json};
 use crate::browser::chromium;
 use crate::oidc::provider::{CLIENT, Provider, SECRET};
 
-struct Fixture {
+pub(super) struct Fixture {
     _dir: tempfile::TempDir,
-    cluster: Cluster,
+    pub(super) cluster: Cluster,
     provider: Provider,
 }
 
-async fn fixture(settings: &[(&'static str, &str)]) -> Fixture {
+pub(super) async fn fixture(settings: &[(&'static str, &str)]) -> Fixture {
     let (dir, provider) = (tempfile::tempdir().expect("a directory"), Provider::start().await);
     let (file, secret) = (dir.path().join("issuers.toml"), dir.path().join("secret"));
     std::fs::write(&secret, format!("{SECRET}\n")).expect("written");
     let text = format!(
         "[[issuer]]\nurl = {:?}\naudience = \"rempart\"\nalgorithms = [\"ES256\"]\nprefix = \"corp\"\ntitle = \"Example & Co\"\n\
-         web-client-id = {CLIENT:?}\nweb-secret-file = {secret:?}\n",
+         web-client-id = {CLIENT:?}\nweb-secret-file = {secret:?}\nsecond-factor-acr = [\"gold\"]\n",
         provider.url
     );
     std::fs::write(&file, text).expect("written");
@@ -29,12 +29,12 @@ async fn fixture(settings: &[(&'static str, &str)]) -> Fixture {
 }
 
 impl Fixture {
-    fn browser(&self) -> Browser {
+    pub(super) fn browser(&self) -> Browser {
         Browser::new(&self.cluster.layout.url(1))
     }
 
     /// Starts a sign-in, and returns the URL of the provider's page.
-    async fn begin(&self, browser: &mut Browser, next: &str) -> String {
+    pub(super) async fn begin(&self, browser: &mut Browser, next: &str) -> String {
         let path = format!("/session/sign-in/corp?next={next}");
         // The provider's keys and addresses are fetched while the controller starts.
         until_some("the provider to be known", WAIT_TIMEOUT, || async {
@@ -48,7 +48,7 @@ impl Fixture {
     }
 
     /// Performs a complete sign-in as a browser would.
-    async fn sign_in(&self, subject: &str, claims: Value) -> (Browser, BrowserResponse) {
+    pub(super) async fn sign_in(&self, subject: &str, claims: Value) -> (Browser, BrowserResponse) {
         let mut browser = self.browser();
         let page = self.begin(&mut browser, "/t/acme?x=1").await;
         let callback = self.provider.authorise(&page, subject, claims);

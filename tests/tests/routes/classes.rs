@@ -212,10 +212,11 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ("seca.activitylog", true, "activity-logs", "") => AccessClass::Administration,
         ("rempart.identity", false, "users", "" | "/invitation") => AccessClass::Operators,
         ("rempart.identity", false, "onboarding", "") => AccessClass::Operators,
-        ("rempart.identity", false, "members", "") if operation.method == "get" => {
+        ("rempart.identity", false, "access", "") if !path.contains("{tenant}") => AccessClass::Operators,
+        ("rempart.identity", false, "members" | "access", "") if operation.method == "get" => {
             AccessClass::Administration
         }
-        ("rempart.identity", false, "members", "") => AccessClass::Owners,
+        ("rempart.identity", false, "members" | "access", "") => AccessClass::Owners,
         ("rempart.identity", false, "token-revocations", "") => AccessClass::Operators,
         (
             "rempart.catalogue",

@@ -1,4 +1,4 @@
-// Access control for a tenant: members, role assignments, custom roles and service accounts.
+// Access control for a tenant: members, role assignments, custom roles, service accounts and their review.
 
 import { useState } from "preact/hooks";
 import { asName, collection, membersPath, tenantRef } from "../api/path";
@@ -17,6 +17,7 @@ import type { Params } from "../components/router";
 import { DeleteButton, ResourceLink } from "../components/resource";
 import { Section } from "../components/section";
 import { t } from "../locales/tenant";
+import { AccessReview } from "./account/access";
 import { DEFAULT_ROLE, People, RoleField, roleTitle } from "./account/members";
 import { useSubjects, type Person } from "./account/subjects";
 import { AddKey, Keys, NewAccount } from "./service-accounts";
@@ -100,6 +101,7 @@ export function Members({ params }: { params: Params }) {
           ]}
         />
       </Section>
+      {members && <AccessReview tenant={tenant} roleTitle={roleTitle} />}
     </>
   );
 }

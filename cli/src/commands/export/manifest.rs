@@ -42,6 +42,9 @@ pub(crate) struct Manifest {
     /// Properties of each storage SKU, for choosing a substitute in another cloud.
     #[serde(default)]
     pub(crate) storage_skus: BTreeMap<String, StorageClass>,
+    /// The volumes that had a workspace key, as `WORKSPACE/NAME`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) under_workspace_keys: BTreeSet<String>,
     /// SHA-256 of every other file.
     pub(crate) files: BTreeMap<String, String>,
     /// Items that could not be exported.
@@ -206,6 +209,7 @@ impl Manifest {
             disks: KeyedList::default(),
             nics: KeyedList::default(),
             images: KeyedList::default(),
+            under_workspace_keys: BTreeSet::new(),
             storage_skus: BTreeMap::new(),
             files: BTreeMap::new(),
             missing: KeyedList::default(),

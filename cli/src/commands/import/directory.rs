@@ -215,6 +215,13 @@ impl ImportPlan<'_> {
         for note in self.catalog.fit(&urn, &mut body, size, &manifest.storage_skus)? {
             self.print_line(&note)?;
         }
+        let had_key = manifest.under_workspace_keys.contains(&format!("{from}/{}", urn.name()));
+        if kind == Kind::BlockStorage && had_key && !self.catalog.has_workspace_key(&urn) {
+            self.print_line(&format!(
+                "{name} does not keep its workspace key: the operator holds the key, unless you first run rempart workspace-key create {}",
+                urn.workspace()
+            ))?;
+        }
         let content = match disk {
             Some(disk) => Some(self.content(&mut body, disk).await?),
             None => None,

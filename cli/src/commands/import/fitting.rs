@@ -10,7 +10,7 @@ use crate::commands::export::manifest::StorageClass;
 use crate::plumbing::catalogue::is_same_sku;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::kinds::full_name;
-use crate::plumbing::session::Session;
+use crate::plumbing::session::{Session, referred};
 
 /// The SKUs and zones of the target cloud.
 pub(super) struct TargetCatalog {
@@ -18,6 +18,7 @@ pub(super) struct TargetCatalog {
     storage: Vec<ResourceView>,
     network: Vec<ResourceView>,
     zones: Vec<String>,
+    workspace_keys: Vec<ResourceView>,
 }
 
 impl TargetCatalog {
@@ -29,7 +30,16 @@ impl TargetCatalog {
             storage: session.list(Kind::StorageSku, None).await?,
             network: session.list(Kind::NetworkSku, None).await?,
             zones: zones.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect(),
+            // Other clouds have none, and a member of a single workspace may not list them.
+            workspace_keys: session.list(Kind::WorkspaceKey, None).await.unwrap_or_default(),
         })
+    }
+
+    /// Returns whether the workspace of a new volume is known to have a key.
+    pub(super) fn has_workspace_key(&self, volume: &Urn) -> bool {
+        let keys = self.workspace_keys.iter().filter(|key| key.metadata.deleted_at.is_none());
+        keys.filter_map(|key| referred(&key.spec["workspaceRef"], Kind::Workspace, volume))
+            .any(|workspace| workspace.name() == volume.workspace())
     }
 
     pub(super) fn first_zone(&self) -> Result<&str> {

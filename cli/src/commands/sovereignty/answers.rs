@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rempart_api::access::AccessReport;
 use rempart_api::audit::tree::TreeStatus;
 use rempart_api::cluster::{CertificateUse, ConnectionPurpose, ReplicaReport};
+use rempart_api::installation::WorkspaceKeyCounts;
 use rempart_dependence_report::Language;
 use rempart_dependence_report::facts::Text;
 use serde::Deserialize;
@@ -25,7 +27,10 @@ pub(super) enum InstallationQuery {
     BackupTargets,
     Encryption,
     Keys,
+    WorkspaceKeys,
     RootKey,
+    SecondFactor,
+    LastUses,
     ClearText,
     Origins,
     Licences,
@@ -67,6 +72,15 @@ pub(super) fn answer(evidence: &Evidence, query: InstallationQuery) -> Result<Te
         InstallationQuery::BackupTargets => backup_targets(evidence),
         InstallationQuery::Encryption => encryption(evidence),
         InstallationQuery::Keys => keys(evidence),
+        InstallationQuery::WorkspaceKeys => workspace_keys(evidence),
+        InstallationQuery::SecondFactor => {
+            let report = access(evidence)?;
+            both(|language| super::access::second_factor(report, language))
+        }
+        InstallationQuery::LastUses => {
+            let report = access(evidence)?;
+            both(|language| super::access::last_uses(report, language))
+        }
         InstallationQuery::RootKey => {
             controllers?;
             both(|language| super::root_key::protection(&evidence.status.controllers, language))
@@ -118,6 +132,15 @@ fn audit(evidence: &Evidence) -> Result<&TreeStatus, Text> {
         text(
             "The cluster is older than version 6, or a controller is catching up. See rempart status",
             "Le cluster est antérieur à la version 6, ou un contrôleur est en retard. Voir rempart status",
+        )
+    })
+}
+
+fn access(evidence: &Evidence) -> Result<&AccessReport, Text> {
+    evidence.access.as_ref().ok_or_else(|| {
+        text(
+            "The report on access cannot be read. See rempart access list --installation",
+            "Le rapport sur les accès est illisible. Voir rempart access list --installation",
         )
     })
 }
@@ -265,18 +288,33 @@ fn keys(evidence: &Evidence) -> Text {
     let own = evidence.storage.iter().filter(|(_, mode)| mode == "customer-key");
     match &*names(own.map(|(name, _)| name.clone())) {
         "" => text(
-            "The operator, through the root key. No storage SKU lets tenants hold the key",
-            "L'opérateur, au moyen de la clé racine. Aucun SKU de stockage ne laisse la clé au client",
+            "The operator, through the root key, unless the workspace has its own key. No storage SKU lets tenants hold the key",
+            "L'opérateur, au moyen de la clé racine, sauf si l'espace de travail a sa propre clé. Aucun SKU de stockage ne laisse la clé au client",
         ),
         own => text(
             format!(
-                "Tenants, for volumes of these storage SKUs: {own}. Otherwise the operator, through the root key"
+                "Tenants, for volumes of these storage SKUs: {own}. Otherwise the operator, through the root key, unless the workspace has its own key"
             ),
             format!(
-                "Les clients, pour les volumes de ces SKU de stockage : {own}. Sinon l'opérateur, au moyen de la clé racine"
+                "Les clients, pour les volumes de ces SKU de stockage : {own}. Sinon l'opérateur, au moyen de la clé racine, sauf si l'espace de travail a sa propre clé"
             ),
         ),
     }
+}
+
+fn workspace_keys(evidence: &Evidence) -> Text {
+    let WorkspaceKeyCounts { at_operator, at_tenants } = evidence.status.workspace_keys;
+    if at_operator + at_tenants == 0 {
+        return text("No workspace has one yet", "Aucun espace de travail n'en a pour le moment");
+    }
+    text(
+        format!(
+            "Yes: {at_tenants} in tenants' own key services, and {at_operator} in the operator's. Destroying a key erases its volumes and their backups"
+        ),
+        format!(
+            "Oui : {at_tenants} dans les services de clés des clients, et {at_operator} dans celui de l'opérateur. Détruire une clé efface ses volumes et leurs sauvegardes"
+        ),
+    )
 }
 
 fn parts(evidence: &Evidence) -> Result<&[SoftwareComponent], Text> {

@@ -1,5 +1,6 @@
 //! Gathers the facts that the installation reports to its operator.
 
+use rempart_api::access::AccessReport;
 use rempart_api::audit::tree::TreeStatus;
 use rempart_api::backup::BackupTargetSpec;
 use rempart_api::cluster::ReplicaReport;
@@ -25,6 +26,8 @@ pub(super) struct Evidence {
     /// The checkpoint and the stream of the audit trail; `None` if they cannot be read.
     pub(super) audit: Option<TreeStatus>,
     pub(super) network: FleetNetwork,
+    /// The access of the operators; `None` if it cannot be read.
+    pub(super) access: Option<AccessReport>,
 }
 
 impl Evidence {
@@ -52,6 +55,7 @@ impl Evidence {
             requires_encryption: shared.get(REQUIRE_ENCRYPTION).is_some_and(|value| value == "on"),
             components: parts,
             audit,
+            access: session.client.access_report(None).await.ok(),
         })
     }
 

@@ -30,6 +30,7 @@ pub(super) fn cell(kind: Kind, heading: &str, row: &Row<'_>) -> Option<Cell> {
         .into(),
         (Kind::Instance, "FAILOVER") => row.view.all_extensions().remove(FAILOVER).unwrap_or_default().into(),
         (Kind::BlockStorage, "FROM") => source(row),
+        (Kind::BlockStorage, "KEY") if row.status("/keyDestroyed") == true => "destroyed".into(),
         (Kind::BlockStorage, "KEY") => word_if(row.status("/locked") == true, "locked"),
         (Kind::BackupSchedule, "EVERY") => with_unit(row.spec("/everyHours"), "h"),
         (Kind::BackupSchedule, "VOLUMES") if row.spec("/allVolumes") == true => "(all)".into(),

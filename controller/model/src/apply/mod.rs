@@ -221,6 +221,7 @@ impl Tx {
             Command::User(command) => self.change_credentials(command),
             Command::Session(command) => self.session(command),
             Command::Member(command) => self.change_tenant_members(command),
+            Command::Access(command) => self.change_access(command),
             Command::Billing(command) => self.billing(command),
             Command::Notification(command) => self.update_channel(command),
             Command::ObjectStorage(command) => self.record_gateway_work(command),

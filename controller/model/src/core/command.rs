@@ -1,5 +1,6 @@
 //! The commands of the replicated state machine. Before changing them, read "Changing a log entry" in CONTRIBUTING.md.
 
+mod access;
 mod addresses;
 mod audit;
 pub(crate) mod backups;
@@ -35,6 +36,7 @@ use super::object::{MigrationTraits, OffCause};
 use super::spec::Spec;
 use super::transition::Step;
 use super::version::ClusterVersion;
+pub use access::{AccessCommand, AccessUse};
 pub use addresses::HostAddressesCommand;
 pub use audit::{AuditCommand, AuditState, BucketCall, RefusedCall};
 pub use backups::ScheduleCommand;
@@ -149,6 +151,8 @@ pub enum Command {
     Schedule(Box<ScheduleCommand>),
     /// Record a result of the leader's work at a key service.
     WorkspaceKey(Box<KeyCommand>),
+    /// Require a second factor, or record the use of credentials.
+    Access(Box<AccessCommand>),
 }
 
 /// See [`Command::Found`].

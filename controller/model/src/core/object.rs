@@ -1,5 +1,6 @@
 //! A stored resource: the client's spec, the control plane's decisions, and the host's reports.
 
+mod access;
 mod backup;
 mod channel;
 mod cpu;
@@ -35,6 +36,7 @@ use uuid::Uuid;
 use super::command::network::HealthResults;
 use super::spec::Spec;
 use super::transition::Overdue;
+pub use access::{AccessState, TenantDetail};
 pub use backup::{
     BackupDetail, BackupDisk, BackupGeneration, RefusedBackups, RestoredFrom, ScheduleDetail, TargetDetail,
 };
@@ -319,8 +321,8 @@ pub enum Detail {
     Gateway(Box<GatewayReport>),
     /// Detail of an object storage account.
     Account(Box<AccountDetail>),
-    /// The limits of a tenant for the items that its spec does not list. Tenants from before cluster version 7 have none.
-    DefaultQuota(Box<rempart_api::tenancy::Quota>),
+    /// Detail of a tenant.
+    Tenant(Box<TenantDetail>),
     /// Detail of a workspace key.
     WorkspaceKey(Box<KeyDetail>),
 }

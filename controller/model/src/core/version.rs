@@ -20,7 +20,7 @@
 //! | 4 | `Command::Batch`, owners and deletion protection; `Command::Migration`, and drains; `Command::Failover`, fences and BMCs; volume backup format 2, and calendar schedules; encrypted uploads; the identity of imported guests; `Command::HostAddresses`; default SKUs; the other constants below that are 4 |
 //! | 5 | `Command::Model`, the model catalogue and model endpoints; `Command::User`; `Command::Download`; `Command::Network`; load balancers, certificates and NAT gateways; GPUs; the other constants below that are 5 |
 //! | 6 | `Command::Session`, `Command::Member`, `Command::Billing`, `Command::Notification`, `Command::ObjectStorage`, `Command::Audit`; the constants below that are 6 |
-//! | 7 | not released yet: `Command::Recovery`, `Command::Schedule`, `Command::WorkspaceKey`; the constants below that are 7 |
+//! | 7 | not released yet: `Command::Recovery`, `Command::Schedule`, `Command::WorkspaceKey`, `Command::Access`; the constants below that are 7 |
 //!
 //! Versions 1 and 2 were released in `be371ab`, 3 in `7a0139e`, 4 in `d22dd728`, 5 in `cbd8cd2c`, and 6 in `de0ae4b2`. Their entries
 //! and meanings are frozen.
@@ -283,6 +283,8 @@ impl ClusterVersion {
     pub(crate) const WITH_LATE_ENCRYPTION: ClusterVersion = ClusterVersion(7);
     /// The first version with workspace keys.
     pub(crate) const WITH_WORKSPACE_KEYS: ClusterVersion = ClusterVersion(7);
+    /// The first version that can require a second factor, and that records the use of credentials.
+    pub const WITH_SECOND_FACTORS: ClusterVersion = ClusterVersion(7);
     /// The first version whose controllers all read a wrapped root key.
     pub const WITH_WRAPPED_ROOT_KEY: ClusterVersion = ClusterVersion(7);
 

@@ -10,7 +10,7 @@ use rempart_api::identity::{AccountKey, ServiceAccountSpec, TokenRevocationSpec}
 use rempart_api::{Kind, Timestamp, Urn};
 
 use crate::core::object::{EventType, Object};
-use crate::core::refusal::{Faults as _, FieldError};
+use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{Admission, Admitted, Spec, SpecRules, check_text, max_subject_length, without};
 use crate::core::state::State;
 use crate::core::tx::Tx;
@@ -33,6 +33,10 @@ impl SpecRules for ServiceAccountSpec {
             }
         }
         Ok(put.activate(tx, object))
+    }
+
+    fn check_deletion(&self, tx: &Tx, object: &Object) -> Result<(), Refusal> {
+        tx.state.check_not_last_owner(&object.urn)
     }
 
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {

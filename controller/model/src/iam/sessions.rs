@@ -55,9 +55,12 @@ impl State {
                 credentials.is_some_and(|credentials| credentials.generation == *generation)
                     && is_unrevoked(*issued_unix_s)
             }
-            Proof::Foreign => true,
+            Proof::Foreign | Proof::Vouched => true,
+            Proof::Provider { signed_in_unix_s, .. } => signed_in_unix_s.is_none_or(is_unrevoked),
             // A built-in token never proves the subject of an account. Otherwise an operator could issue one for it, unnoticed.
-            Proof::Own { issued_unix_s } => self.user_of(subject).is_none() && is_unrevoked(*issued_unix_s),
+            Proof::Own { issued_unix_s } | Proof::Emergency { issued_unix_s } => {
+                self.user_of(subject).is_none() && is_unrevoked(*issued_unix_s)
+            }
             Proof::Account { tenant, name, kid, x } => {
                 self.account_key(tenant, name, kid).is_some_and(|key| key.x == *x)
             }

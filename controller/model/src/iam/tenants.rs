@@ -6,7 +6,7 @@ use rempart_api::Urn;
 use rempart_api::tenancy::{Countable, TenantSpec, WorkspaceQuotaSpec};
 
 use super::grants::account_of;
-use crate::core::object::{Detail, Object};
+use crate::core::object::{Detail, Object, TenantDetail};
 use crate::core::refusal::{Faults as _, FieldError, Refusal};
 use crate::core::spec::{
     Admission, Admitted, SpecRules, StatusFields, check_text, max_subject_length, without,
@@ -51,8 +51,9 @@ impl SpecRules for TenantSpec {
     fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
         let has_defaults = tx.state.core.version >= ClusterVersion::WITH_DEFAULT_QUOTA;
         if has_defaults && put.old.is_none() && object.urn.name() != SHARED_TENANT {
+            let default_quota = [(Countable::Resources, DEFAULT_RESOURCES)].into();
             object.detail =
-                Detail::DefaultQuota(Box::new([(Countable::Resources, DEFAULT_RESOURCES)].into()));
+                Detail::Tenant(Box::new(TenantDetail { default_quota, ..TenantDetail::default() }));
         }
         // Grants name their tenants, so a new tenant would inherit those of a deleted one.
         if let Some(offer) = tx.state.provider_offers(object.urn.name()).next().filter(|_| put.old.is_none())
@@ -65,6 +66,9 @@ impl SpecRules for TenantSpec {
         }
         if tx.state.core.version >= ClusterVersion::WITH_REVOKED_GRANTS {
             check_new_owners(&tx.state, object.urn.name(), &self.owners, put.old)?;
+        }
+        if put.old.is_none_or(|old| old.owners != self.owners) {
+            tx.state.check_an_owner_can_sign_in(object.urn.name(), &self.owners)?;
         }
         Ok(put.activate(tx, object))
     }

@@ -128,6 +128,12 @@ impl Tx {
                 "{urn} has not received its encryption key; unlock it first"
             )));
         }
+        if self.state.is_erased(volume) {
+            return Err(Refusal::conflict(message!(
+                "volume.erased",
+                "{urn} cannot be read, because its workspace key has been destroyed; delete it"
+            )));
+        }
         self.state.check_conflicts(operation, volume)?;
         Ok((spec.size_gb, &**detail))
     }

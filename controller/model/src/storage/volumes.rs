@@ -98,6 +98,7 @@ impl SpecRules for BlockStorageSpec {
         fields.set_some("limits", state.volume_limits(object));
         let key = object.workspace_keys().first().and_then(|uid| state.by_uid(*uid));
         fields.set_some("keyRef", key.map(|key| Reference::to_urn(&key.urn)));
+        fields.set_some("keyDestroyed", state.is_erased(object).then_some(true));
     }
 
     fn own_status(&self, object: &Object, fields: &mut StatusFields) {

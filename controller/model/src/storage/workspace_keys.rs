@@ -11,6 +11,7 @@ mod tests;
 
 use std::sync::Arc;
 
+use rempart_api::installation::WorkspaceKeyCounts;
 use rempart_api::workspace_key::WorkspaceKeySpec;
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
@@ -39,6 +40,38 @@ impl State {
     /// Returns whether hosts may have a workspace key.
     pub fn is_key_usable(&self, key: Uuid) -> bool {
         self.by_uid(key).and_then(|key| key.key_condition()) == Some(KeyCondition::Usable)
+    }
+
+    /// Returns whether the workspace key of a resource has been destroyed.
+    pub(crate) fn is_erased(&self, object: &Object) -> bool {
+        object.workspace_keys().into_iter().any(|key| self.by_uid(key).is_none())
+    }
+
+    /// Refuses to restart a guest that needs one of `keys` which is not usable, because it could not start again.
+    pub(crate) fn check_keys_for_restart(
+        &self,
+        instance: &Urn,
+        mut keys: impl Iterator<Item = Uuid>,
+    ) -> Result<(), Refusal> {
+        if keys.all(|key| self.is_key_usable(key)) {
+            return Ok(());
+        }
+        Err(Refusal::conflict(message!(
+            "key.needed-for-restart",
+            "{instance} could not start again, because a workspace key of its volumes is not available; the status of the key says why"
+        )))
+    }
+
+    /// Counts the workspace keys of all tenants by their key service.
+    pub fn workspace_key_counts(&self) -> WorkspaceKeyCounts {
+        let mut counts = WorkspaceKeyCounts::default();
+        for key in self.of_kind(Kind::WorkspaceKey) {
+            match &key.spec {
+                Spec::WorkspaceKey(spec) if spec.address.is_some() => counts.at_tenants += 1,
+                _ => counts.at_operator += 1,
+            }
+        }
+        counts
     }
 
     fn workspace_of_key(&self, key: &Object) -> Option<Urn> {

@@ -77,6 +77,7 @@ labels!(command_label, COMMANDS, Command {
     Audit => "audit",
     Recovery => "recovery",
     Schedule => "schedule",
+    Access => "access",
     WorkspaceKey => "workspace-key",
     Notification => "notification",
     ObjectStorage => "object-storage",
@@ -455,6 +456,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::object_storage::limited_keys())
         .chain([crate::images::encrypted_capture()])
         .chain(crate::workspace_keys::commands())
+        .chain(crate::grants::access_commands())
         .map(envelope)
         .collect()
 }

@@ -49,7 +49,7 @@ labels!(detail_label, DETAILS, Detail {
     Account => "account",
     Endpoint => "endpoint",
     BackupSchedule => "backup-schedule",
-    DefaultQuota => "default-quota",
+    Tenant => "tenant",
 });
 
 labels!(answer_label, ANSWERS, RecordedAnswer {
@@ -117,6 +117,7 @@ fn golden_cores_round_trip() {
         recovery: Arc::default(),
         ceph_revocations: Arc::default(),
         revoked_tokens: Arc::default(),
+        access: Arc::default(),
     };
     let redeemed = Arc::new([(uuid(6), time(600))].into());
     let used = CoreState { redeemed, ..core.clone() };
@@ -141,6 +142,7 @@ fn golden_cores_round_trip() {
         ..core.clone()
     };
     let label = |core: &CoreState| match core {
+        CoreState { access, .. } if access.recorded_since.is_some() => "access".to_owned(),
         CoreState { revoked_tokens, .. } if !revoked_tokens.is_empty() => "revocations".to_owned(),
         CoreState { recovery, .. } if recovery.kit.is_some() => "recovery".to_owned(),
         CoreState { audit, .. } if audit.checkpoint.is_some() => "audit".to_owned(),
@@ -174,6 +176,7 @@ fn golden_cores_round_trip() {
             crate::audit::core(),
             crate::recovery::core(),
             revocations,
+            crate::grants::core_with_access(),
         ],
         label,
         &labels,

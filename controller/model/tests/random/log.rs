@@ -311,6 +311,7 @@ impl Log {
                 | Command::User(_)
                 | Command::Session(_)
                 | Command::Member(_)
+                | Command::Access(_)
                 | Command::Billing(_)
                 | Command::Notification(_)
                 | Command::ObjectStorage(_)

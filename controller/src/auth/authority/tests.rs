@@ -34,6 +34,7 @@ fn expired_tokens_are_refused() {
         jti: None,
         zone: None,
         sid: None,
+        emergency: false,
     };
     let token =
         jsonwebtoken::encode(&Header::new(Algorithm::EdDSA), &claims, &authority.encoding_key).unwrap();

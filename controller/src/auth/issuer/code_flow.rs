@@ -3,7 +3,8 @@
 use reqwest::Url;
 use serde_json::{Map, Value};
 
-use super::OidcIssuer;
+use super::{OidcIssuer, factors};
+use crate::auth::Proof;
 use crate::auth::fetch::SignInEndpoints;
 
 /// Claims that a tenant may be named after, the best first.
@@ -32,6 +33,10 @@ impl OidcIssuer {
     pub(in crate::auth) fn sign_in_url(&self, parameters: &[(&str, &str)]) -> Result<Url, String> {
         let mut url = self.endpoints()?.authorization;
         url.query_pairs_mut().append_pair("client_id", self.client()).extend_pairs(parameters);
+        // Without this request, a provider with several levels of assurance signs users in at its lowest.
+        if !self.settings.second_factor_acr.is_empty() {
+            url.query_pairs_mut().append_pair("acr_values", &self.settings.second_factor_acr.join(" "));
+        }
         Ok(url)
     }
 
@@ -51,12 +56,12 @@ impl OidcIssuer {
         }
     }
 
-    /// Exchanges a code and returns the user's subject and names.
+    /// Exchanges a code and returns the user's subject, proof and names.
     pub(in crate::auth) async fn identify(
         &self,
         form: &[(&str, &str)],
         nonce: &str,
-    ) -> Result<(String, Vec<String>), String> {
+    ) -> Result<(String, Proof, Vec<String>), String> {
         let identified = async {
             let token = self.fetcher.exchange(&self.endpoints()?, form).await?;
             let (claims, _) = self.claims(&token, self.client()).await?;
@@ -67,7 +72,7 @@ impl OidcIssuer {
                 return Err("the ID token was issued to another client (azp)".to_owned());
             }
             let subject = format!("{}:{}", self.settings.prefix, self.subject(&claims)?);
-            Ok((subject, names(&claims)))
+            Ok((subject, factors::proof_of(&claims, &self.settings.second_factor_acr), names(&claims)))
         };
         identified.await.map_err(|why: String| {
             tracing::warn!(issuer = self.settings.url.text, why, "sign-in failed");

@@ -1,5 +1,6 @@
-//! OpenAPI paths of invitations, passkeys, sessions, logins and members.
+//! OpenAPI paths of invitations, passkeys, sessions, logins, members and their access.
 
+use rempart_api::access::{AccessPolicy, AccessReport, INSTALLATION_ACCESS, TENANT_ACCESS};
 use rempart_api::member::{
     self, InvitationInfo, InvitationSecret, InviteMember, MemberInvitation, TenantMemberList,
 };
@@ -137,9 +138,28 @@ fn add_members(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
     );
 }
 
+fn add_access(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
+    for (path, name, place, writers) in [
+        (INSTALLATION_ACCESS, "Installation", "the installation", "operators"),
+        (TENANT_ACCESS, "Tenant", "a tenant", "owners"),
+    ] {
+        let summary = format!("Report who has access to {place}, and when they last used it");
+        let report =
+            of_identity(operation::<AccessReport>(schemas, &format!("get{name}Access"), &summary, "200"));
+        let summary = format!("Set who needs a second factor in {place} ({writers})");
+        let set = of_identity(action(&format!("set{name}AccessPolicy"), &summary));
+        paths.insert(
+            path.to_owned(),
+            json!({ "get": report, "post": with_body::<AccessPolicy>(schemas, set) }),
+        );
+    }
+    paths[TENANT_ACCESS]["parameters"] = json!([path_parameter("tenant", 64)]);
+}
+
 pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
     add_sessions(paths, schemas);
     add_members(paths, schemas);
+    add_access(paths, schemas);
     let support = operation::<PasskeySupport>(
         schemas,
         "getPasskeySupport",

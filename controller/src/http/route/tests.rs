@@ -22,7 +22,7 @@ fn check(method: Method, path: &str) -> String {
             Call::Orphans { .. } => "orphans".to_owned(),
             Call::Repair { host, uid, repair } => format!("{} {uid} {host}", repair.name()),
             Call::Adopt { host, uid, .. } => format!("adopt {uid} {host}"),
-            Call::Session(..) | Call::Login(..) | Call::Member(_) => {
+            Call::Session(..) | Call::Login(..) | Call::Member(_) | Call::RequireSecondFactor { .. } => {
                 unreachable!("only static routes make it")
             }
             Call::SignIn { region, .. } => format!("sign in {region}"),

@@ -19,10 +19,14 @@ use crate::http::{call_as, caller, read, uncached};
 use crate::service::{Caller, ServiceError};
 
 /// Returns the caller if they own the tenant. Anyone else is refused before their request is read.
-async fn owner(context: &RequestContext, headers: &HeaderMap, tenant: &str) -> Result<Caller, ApiError> {
+pub(super) async fn owner(
+    context: &RequestContext,
+    headers: &HeaderMap,
+    tenant: &str,
+) -> Result<Caller, ApiError> {
     let caller = caller(context, headers).await?;
     let owns = |state: &State| state.owns(tenant, &caller.subject);
-    context.settings.service.sync_as(&caller, owns).await?;
+    context.settings.service.sync_as(&caller, Some(tenant), owns).await?;
     Ok(caller)
 }
 

@@ -13,6 +13,7 @@ import { DeleteButton } from "../../components/resource";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/account";
 import { Amounts, DEFAULT_AMOUNTS, quotaOf } from "../region/tenants";
+import { AccessReview } from "./access";
 import { showInvitationLink } from "./secrets";
 import { USERS } from "./subjects";
 
@@ -104,20 +105,23 @@ export function Users() {
     );
   };
   return (
-    <ListFrame<User>
-      kind="user"
-      intro={t.usersIntro}
-      empty={t.noUsers}
-      columns={[
-        { title: t.subject, cell: ({ status }) => <code>{status.subject}</code> },
-        { title: t.fullName, cell: ({ spec }) => spec.displayName },
-        { title: t.invitedBy, cell: ({ status: { invitedBy } }) => invitedBy && <a href={`/region/tenants/${invitedBy}`}>{invitedBy}</a> },
-        { title: t.state, cell: (user) => <UserState {...user} /> },
-        { title: t.passkeys, cell: ({ status }) => status.passkeys.length, number: true, wide: true },
-        { title: "", cell: actions },
-      ]}
-    >
-      <InviteUser />
-    </ListFrame>
+    <>
+      <ListFrame<User>
+        kind="user"
+        intro={t.usersIntro}
+        empty={t.noUsers}
+        columns={[
+          { title: t.subject, cell: ({ status }) => <code>{status.subject}</code> },
+          { title: t.fullName, cell: ({ spec }) => spec.displayName },
+          { title: t.invitedBy, cell: ({ status: { invitedBy } }) => invitedBy && <a href={`/region/tenants/${invitedBy}`}>{invitedBy}</a> },
+          { title: t.state, cell: (user) => <UserState {...user} /> },
+          { title: t.passkeys, cell: ({ status }) => status.passkeys.length, number: true, wide: true },
+          { title: "", cell: actions },
+        ]}
+      >
+        <InviteUser />
+      </ListFrame>
+      <AccessReview />
+    </>
   );
 }

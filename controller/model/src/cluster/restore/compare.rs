@@ -56,6 +56,7 @@ impl Tx {
             | Command::Download(_)
             | Command::User(_)
             | Command::Member(_)
+            | Command::Access(_)
             | Command::Billing(_)
             | Command::Notification(_)
             | Command::ObjectStorage(_)

@@ -155,6 +155,9 @@ impl Planner<'_> {
             // A rebuild replaces the boot volume, which comes first.
             let replaced = usize::from(replaces_volumes);
             let volumes = self.state().volumes_moving_with(instance).into_iter().skip(replaced);
+            let new_key = self.state().key_for(&instance.urn).filter(|_| replaces_volumes);
+            let keys = volumes.clone().flat_map(Object::workspace_keys).chain(new_key);
+            self.state().check_keys_for_restart(&instance.urn, keys)?;
             let locked: Vec<Urn> =
                 volumes.filter(|volume| volume.is_locked()).map(|volume| volume.urn.clone()).collect();
             for volume in locked {

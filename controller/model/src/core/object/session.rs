@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::core::version::ClusterVersion;
+
 /// Internal state of a session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -19,7 +21,7 @@ pub struct SessionDetail {
 /// The revocation check that State applies to a valid token. Its form is frozen: sessions store it, and tokens carry it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum Proof {
-    /// None: the external issuer is responsible for the token.
+    /// None: the external issuer is responsible for the token. Cluster version 7 has [`Proof::Provider`] for its users.
     #[default]
     Foreign,
     /// A token of the built-in issuer, which may have been revoked.
@@ -52,11 +54,37 @@ pub enum Proof {
         /// The session's uid.
         id: Uuid,
     },
+    /// A token or a sign-in of an identity provider.
+    Provider {
+        /// Whether the provider has attested a second factor.
+        has_second_factor: bool,
+        /// The start of the session, in Unix seconds, so that a revocation can end it. `None` for the provider's own tokens.
+        signed_in_unix_s: Option<u64>,
+    },
+    /// A token of the built-in issuer with which an operator needs no second factor.
+    Emergency {
+        /// Issue time, in Unix seconds.
+        issued_unix_s: u64,
+    },
+    /// None: a controller acts for a subject whose credential it has already checked.
+    Vouched,
 }
 
 impl Proof {
     /// Returns the session that the credential belongs to, if any.
     pub fn session_id(&self) -> Option<Uuid> {
         if let Proof::Session { id } = self { Some(*id) } else { None }
+    }
+
+    /// Returns the proof in a form that all controllers of a cluster at `version` can read.
+    #[must_use]
+    pub fn as_of(self, version: ClusterVersion) -> Proof {
+        match self {
+            proof if version >= ClusterVersion::WITH_SECOND_FACTORS => proof,
+            Proof::Provider { signed_in_unix_s: None, .. } | Proof::Vouched => Proof::Foreign,
+            Proof::Provider { signed_in_unix_s: Some(issued_unix_s), .. }
+            | Proof::Emergency { issued_unix_s } => Proof::Own { issued_unix_s },
+            proof => proof,
+        }
     }
 }

@@ -11,7 +11,7 @@ use super::Name;
 use super::restore::RestoreState;
 use crate::core::command::network::FleetNetworkState;
 use crate::core::command::{AuditState, RecoveryState, ReplicaIntent};
-use crate::core::object::{CephRevocation, MeteredPeriod};
+use crate::core::object::{AccessState, CephRevocation, MeteredPeriod};
 use crate::core::version::ClusterVersion;
 
 /// The state that is not an object, such as the cluster's identity and clock.
@@ -61,6 +61,9 @@ pub struct CoreState {
     /// The times of the token revocations that have been deleted or changed to another subject, by subject.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
     pub revoked_tokens: Arc<BTreeMap<String, Timestamp>>,
+    /// The installation's rule on second factors, and the last uses of its operators. Recorded from cluster version 7 on.
+    #[serde(skip_serializing_if = "AccessState::is_empty", default)]
+    pub access: Arc<AccessState>,
 }
 
 /// The requested membership of each controller.

@@ -118,7 +118,7 @@ impl State {
             _ => self.get(owner),
         }?;
         let mut quota = match &found.detail {
-            Detail::DefaultQuota(defaults) => (**defaults).clone(),
+            Detail::Tenant(tenant) => tenant.default_quota.clone(),
             _ => Quota::new(),
         };
         match &found.spec {

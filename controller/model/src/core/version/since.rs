@@ -6,9 +6,11 @@ use rempart_api::notification::Topic;
 use rempart_api::tenancy::Quota;
 
 use super::ClusterVersion;
+use crate::core::command::sessions::SessionCommand;
 use crate::core::command::{
     AuditCommand, BatchStep, Command, FailoverStep, HostAction, HostCommand, ObjectReport, ObjectStorageEvent,
 };
+use crate::core::object::Proof;
 use crate::core::spec::Spec;
 
 impl Command {
@@ -50,6 +52,12 @@ impl Command {
             Self::Migration(command) => command.since(),
             Self::Download(_) => ClusterVersion::WITH_IMAGE_DOWNLOADS,
             Self::User(_) => ClusterVersion(Kind::User.since()),
+            Self::Access(_) => ClusterVersion::WITH_SECOND_FACTORS,
+            Self::Session(SessionCommand::Start(new))
+                if matches!(new.proof, Proof::Provider { .. } | Proof::Emergency { .. } | Proof::Vouched) =>
+            {
+                ClusterVersion::WITH_SECOND_FACTORS
+            }
             Self::Session(_) => ClusterVersion::WITH_RECORDED_SESSIONS,
             Self::Member(command) if command.names_images() => ClusterVersion::WITH_REVOKED_GRANTS,
             Self::Member(_) => ClusterVersion::WITH_MEMBER_INVITATIONS,

@@ -38,6 +38,8 @@ causes! {
         SourceAgentTooOld(host: String) =>
             message!("migration.source-too-old", "the agent on its host {host} is too old for migrations; upgrade it first"),
         Locked(volume: String) => message!("migration.volume-locked", "volume {volume} is locked; have its tenant supply the key"),
+        KeyUnavailable(volume: String) =>
+            message!("migration.key-unavailable", "the workspace key of volume {volume} is not available; have its tenant check the key"),
         CephBoundary(volume: String) => message!(
             "migration.ceph-boundary",
             "volume {volume} cannot move into or out of Ceph; have its tenant copy a snapshot or restore a backup to a volume of another SKU"

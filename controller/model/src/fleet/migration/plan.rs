@@ -325,6 +325,9 @@ pub(super) fn check_source(state: &State, host: &str) -> Result<(), MoveObstacle
 /// Refuses a move that needs a key which the source no longer has. A guest could neither continue nor start on the target.
 pub(super) fn check_unlocked(state: &State, subject: &Object) -> Result<(), MoveObstacle> {
     match state.locked_volume(subject) {
+        Some(volume) if !volume.workspace_keys().is_empty() => {
+            Err(MoveObstacle::KeyUnavailable(volume.urn.name().to_owned()))
+        }
         Some(volume) => Err(MoveObstacle::Locked(volume.urn.name().to_owned())),
         None => Ok(()),
     }

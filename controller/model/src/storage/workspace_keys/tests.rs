@@ -132,6 +132,26 @@ fn only_a_refusal_revokes_a_key_and_only_the_same_key_replaces_it() {
 }
 
 #[test]
+fn running_guest_is_not_restarted_without_its_key() {
+    let mut world = with_key();
+    world.start(&instance("vm")).unwrap();
+    world.report("h1");
+    let problem = KeyProblem { cause: "denied".into(), is_revoked: true, since: Timestamp::from_unix_ms(0) };
+    record(&mut world, KeyEvent::Checked(Some(problem))).unwrap();
+    let source = Urn::in_workspace(Kind::BlockStorage, "t1", "w2", "source");
+    world.created(&workspace("w2"), json!({}));
+    world.created(&source, volume_spec(1));
+    let content =
+        json!({ "sha256": "a".repeat(64), "format": "raw", "sizeBytes": 1, "virtualSizeBytes": 1 << 30 });
+    let content = serde_json::from_value(content).unwrap();
+    world.apply(Command::Fill(crate::FillCommand { urn: source.clone(), content, encrypted: None })).unwrap();
+    let image = json!({ "blockStorageRef": source, "cpuArchitecture": "amd64" });
+    world.created(&Urn::in_tenant(Kind::Image, "t1", "base"), image);
+    let refusal = world.workflow(&instance("vm"), "rebuild", json!({ "image": "base" })).unwrap_err();
+    assert!(refusal.detail.contains("could not start again"), "{refusal:?}");
+}
+
+#[test]
 fn destruction_needs_consent_can_be_cancelled_and_spares_other_data() {
     let mut world = with_key();
     world.subscribe();
@@ -167,6 +187,12 @@ fn destruction_needs_consent_can_be_cancelled_and_spares_other_data() {
     assert!(world.is_gone(&key("k")) && world.is_gone(&volume("spare")) && world.get(&only).is_deleting());
     assert!(world.is_gone(&snapshot), "its host cannot open the volume");
     assert_eq!([&volume("data"), &mixed].map(|urn| reason(&world, urn)), ["KeyDestroyed"; 2]);
+    assert_eq!(world.status(&volume("data"))["keyDestroyed"], true);
+    refused(
+        world.put(&snapshot, json!({ "blockStorageRef": "block-storages/data" })),
+        RefusalClass::Conflict,
+        "destroyed",
+    );
     for (name, is_readable) in [("boot", true), ("data", false)] {
         let mut put = world.put_command(&volume(&format!("{name}-2")), volume_spec(100));
         put.extensions.insert(rempart_api::backup::RESTORED_FROM.into(), format!("mixed/{name}"));
