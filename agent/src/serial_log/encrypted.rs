@@ -5,7 +5,7 @@
 //!
 //! Invariant: a guest's log is in memory exactly if it has a saved copy. That only changes while the guest is off.
 
-use super::{MAX_TAIL_BYTES, current, previous, tail};
+use super::{MAX_TAIL_BYTES, current, is_encrypted, previous, tail};
 use crate::durable::{self, or_missing};
 use crate::keys::{VolumeKey, VolumeKeys};
 use crate::layout::DataDir;
@@ -50,7 +50,7 @@ pub(crate) fn disable(data: &DataDir, instance: Uuid) -> io::Result<()> {
 pub(crate) fn synchronise_all(data: &DataDir, keys: &VolumeKeys) {
     for instance in super::instances_in(&data.guests_dir()) {
         let _exclusive = EXCLUSIVE.lock();
-        if let Some(key) = keys.of(instance).filter(|_| saved_copy(data, instance).exists())
+        if let Some(key) = keys.of(instance).filter(|_| is_encrypted(data, instance))
             && let Err(error) = load(data, instance, &key).and_then(|()| save(data, instance, &key))
         {
             tracing::warn!(%instance, %error, "cannot save the serial log; its end is lost when the host reboots");
@@ -58,7 +58,7 @@ pub(crate) fn synchronise_all(data: &DataDir, keys: &VolumeKeys) {
     }
     for instance in super::instances_in(&data.serial_logs_dir()) {
         let _exclusive = EXCLUSIVE.lock();
-        if !saved_copy(data, instance).exists() {
+        if !is_encrypted(data, instance) {
             fs::remove_dir_all(data.serial_log_in_memory(instance)).ok();
         }
     }

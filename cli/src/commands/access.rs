@@ -3,10 +3,11 @@
 use clap::{Subcommand, ValueEnum};
 use rempart_api::access::{AccessPolicy, AccessReport, CredentialKind, SecondFactorRule, SubjectAccess};
 use rempart_api::client::ClientError;
-use rempart_api::{Kind, Timestamp, Urn};
+use rempart_api::{Kind, Urn};
 
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output;
+use crate::plumbing::quantity::to_minute;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
 use crate::plumbing::terminal::{Consent, confirm};
@@ -129,11 +130,6 @@ fn describe_rule(report: &AccessReport, place: &str) -> String {
         Some(SecondFactorRule::Everyone) => format!("Everyone in {place} needs a second factor."),
         None => "This release does not know the rule on second factors.".to_owned(),
     }
-}
-
-/// Formats a time as `2027-01-09 17:40`.
-fn to_minute(at: Timestamp) -> String {
-    at.to_string().chars().take(16).collect::<String>().replace('T', " ")
 }
 
 fn row(report: &AccessReport, subject: &SubjectAccess) -> Vec<Cell> {

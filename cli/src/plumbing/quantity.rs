@@ -28,6 +28,11 @@ pub(crate) fn mebibytes(count: u64) -> String {
     bytes(count.saturating_mul(1 << 20))
 }
 
+/// Formats a time in UTC as `2027-01-09 17:40`.
+pub(crate) fn to_minute(at: Timestamp) -> String {
+    at.to_string().chars().take(16).collect::<String>().replace('T', " ")
+}
+
 /// Returns the current time in milliseconds since the epoch.
 pub(crate) fn now_ms() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -32,11 +32,24 @@ pub struct Caller {
     pub operates: bool,
 }
 
-/// Authorises the call and returns whether the caller acts as an operator.
+/// The result of a successful authorisation.
+pub(super) struct Authorisation<'a> {
+    /// Whether the caller gets the operators' view of resources.
+    is_operator: bool,
+    /// `None` if the call needs no permission, such as signing out or reading the shared catalogue.
+    capacity: Option<Capacity<'a>>,
+}
+
+/// Authorises the call.
 ///
 /// Being an operator grants no permissions inside a tenant, and a tenant's roles grant none outside it.
-pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<bool, ServiceError> {
+pub(super) fn authorise<'a>(
+    state: &State,
+    caller: &Caller,
+    call: &'a Call,
+) -> Result<Authorisation<'a>, ServiceError> {
     check_unrevoked(state, caller)?;
+    let capacity = capacity(caller, call);
     let urn = call.urn();
     let operator = caller.operates;
     let subject = caller.subject.as_str();
@@ -48,7 +61,7 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
         // The members of a deleted tenant can change nothing, and its deletion waits for these objects.
         _ if operator && is_purge && state.is_abandoned_account(urn) => {
             state.check_second_factor(None, &caller.proof)?;
-            return Ok(true);
+            return Ok(Authorisation { is_operator: true, capacity });
         }
         // A trace reveals security group rules.
         _ if matches!(call, Call::Trace { .. }) => {
@@ -117,32 +130,38 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
         return Err(ServiceError::Forbidden);
     }
     // Only a caller who has the permission learns that a second factor is required.
-    match capacity(caller, call) {
-        Capacity::Anyone => {}
-        Capacity::Operator => state.check_second_factor(None, &caller.proof)?,
-        Capacity::Member(tenant) => state.check_second_factor(Some(tenant), &caller.proof)?,
+    if let Some(capacity) = capacity {
+        state.check_second_factor(capacity.tenant(), &caller.proof)?;
     }
     if let Call::RequireSecondFactor { urn, rule } = call {
-        let tenant = (urn.kind() == Kind::Tenant).then(|| urn.name());
-        state.check_caller_complies(tenant, *rule, &caller.proof)?;
+        state.check_caller_complies(urn, *rule, &caller.proof)?;
     }
     let tenant = if matches!(call, Call::Member(_)) { urn.name() } else { urn.tenant() };
     if call.is_write() || call.is_planned() {
         check_not_suspended(state, tenant)?;
     }
     // An operator without a required second factor sees their own tenants as any other member does.
-    Ok(operator && state.check_second_factor(None, &caller.proof).is_ok())
+    let is_operator = operator && state.check_second_factor(None, &caller.proof).is_ok();
+    Ok(Authorisation { is_operator, capacity })
 }
 
 /// The capacity in which a caller makes an authorised call. It decides which rule on second factors applies.
+#[derive(Clone, Copy)]
 enum Capacity<'a> {
-    /// The call needs no permission, such as signing out or reading the shared catalogue.
-    Anyone,
     Operator,
     Member(&'a str),
 }
 
-fn capacity<'a>(caller: &Caller, call: &'a Call) -> Capacity<'a> {
+impl<'a> Capacity<'a> {
+    fn tenant(self) -> Option<&'a str> {
+        match self {
+            Capacity::Operator => None,
+            Capacity::Member(tenant) => Some(tenant),
+        }
+    }
+}
+
+fn capacity<'a>(caller: &Caller, call: &'a Call) -> Option<Capacity<'a>> {
     let urn = call.urn();
     let is_operators_call = match call {
         Call::Member(command) => matches!(command.event, MemberEvent::Onboard { .. }),
@@ -153,18 +172,16 @@ fn capacity<'a>(caller: &Caller, call: &'a Call) -> Capacity<'a> {
         | Call::Session(..)
         | Call::Login(..)
         | Call::CarryOut { .. }
-        | Call::Batch { .. } => {
-            return Capacity::Anyone;
-        }
+        | Call::Batch { .. } => return None,
         // A browser reads the region to check its session.
-        _ if urn.kind() == Kind::Region && !call.is_write() => return Capacity::Anyone,
+        _ if urn.kind() == Kind::Region && !call.is_write() => return None,
         _ => ["", SHARED_TENANT].contains(&urn.tenant()),
     };
     match urn.kind() {
-        _ if caller.operates && is_operators_call => Capacity::Operator,
-        Kind::Tenant => Capacity::Member(urn.name()),
-        _ if ["", SHARED_TENANT].contains(&urn.tenant()) => Capacity::Anyone,
-        _ => Capacity::Member(urn.tenant()),
+        _ if caller.operates && is_operators_call => Some(Capacity::Operator),
+        Kind::Tenant => Some(Capacity::Member(urn.name())),
+        _ if ["", SHARED_TENANT].contains(&urn.tenant()) => None,
+        _ => Some(Capacity::Member(urn.tenant())),
     }
 }
 
@@ -210,19 +227,18 @@ pub(super) fn visible_part(state: &State, caller: &Caller, from: &Urn) -> Visibi
 }
 
 impl Service {
-    /// Like [`authorise`], with the checks that need the settings. Also notes the use of the caller's permissions.
+    /// Like [`authorise`], with the checks that need the settings. Notes the use of the caller's permissions, and returns
+    /// whether they get the operators' view.
     pub(super) fn authorise_call(
         &self,
         state: &State,
         caller: &Caller,
         call: &Call,
     ) -> Result<bool, ServiceError> {
-        let is_operator = authorise(state, caller, call)?;
+        let Authorisation { is_operator, capacity } = authorise(state, caller, call)?;
         check_no_operator_deleted(&self.inner.settings.operators, call)?;
-        match capacity(caller, call) {
-            Capacity::Anyone => {}
-            Capacity::Operator => self.note_use(state, caller, None),
-            Capacity::Member(tenant) => self.note_use(state, caller, Some(tenant)),
+        if let Some(capacity) = capacity {
+            self.note_use(state, caller, capacity.tenant());
         }
         Ok(is_operator)
     }

@@ -12,6 +12,7 @@ use serde::Deserialize;
 
 use super::components::SoftwareComponent;
 use super::evidence::Evidence;
+use crate::plumbing::quantity::to_minute;
 
 /// Maximum number of names listed in a sentence.
 const MAX_LISTED: usize = 12;
@@ -178,8 +179,7 @@ fn log_server(tree: &TreeStatus) -> Text {
 
 fn connections(controllers: &[&ReplicaReport]) -> Text {
     let since = exposure(controllers).map(|one| one.watched_since).max();
-    let since = since.map(|since| since.to_string().chars().take(16).collect::<String>()).unwrap_or_default();
-    let since = format!("{} UTC", since.replace('T', " "));
+    let since = format!("{} UTC", since.map(to_minute).unwrap_or_default());
     let mut others: Vec<_> = exposure(controllers)
         .flat_map(|one| &one.connections)
         .filter(|one| one.purpose != ConnectionPurpose::Controller)

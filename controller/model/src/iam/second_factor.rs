@@ -21,6 +21,11 @@ use crate::core::tx::Tx;
 /// The number of tenants that a refusal names.
 const MAX_NAMED: usize = 5;
 
+/// Returns the tenant whose rule a URN names; `None` for the region, which has the rule of the installation.
+fn tenant_named_by(urn: &Urn) -> Option<&str> {
+    (urn.kind() == Kind::Tenant).then(|| urn.name())
+}
+
 impl State {
     /// Returns the way in which the holder of a proof has authenticated; `None` if a controller vouches for them.
     pub(super) fn credential_of(&self, proof: &Proof) -> Option<CredentialKind> {
@@ -102,16 +107,17 @@ impl State {
         Err(Refusal::forbidden(why).with_code(ErrorCode::SecondFactorRequired, []))
     }
 
-    /// Checks that the caller who sets a rule would still have access under it.
+    /// Checks that the caller who sets the rule of a tenant or of the region would still have access under it.
     ///
     /// # Errors
     /// A conflict if the rule gets stricter and the caller has no second factor.
     pub fn check_caller_complies(
         &self,
-        tenant: Option<&str>,
+        urn: &Urn,
         rule: SecondFactorRule,
         proof: &Proof,
     ) -> Result<(), Refusal> {
+        let tenant = tenant_named_by(urn);
         if rule <= self.rule_of(tenant) || self.complies(tenant, proof) {
             return Ok(());
         }
@@ -189,7 +195,7 @@ impl Tx {
 
     fn require_second_factor(&mut self, urn: &Urn, rule: SecondFactorRule) -> Result<(), Refusal> {
         self.expect(urn)?;
-        let tenant = (urn.kind() == Kind::Tenant).then(|| urn.name());
+        let tenant = tenant_named_by(urn);
         match (tenant, rule) {
             (Some(_), SecondFactorRule::Operators) => {
                 let why = message!("access.invalid-tenant-rule", "must be everyone or nobody for a tenant");

@@ -47,21 +47,6 @@ impl State {
         object.workspace_keys().into_iter().any(|key| self.by_uid(key).is_none())
     }
 
-    /// Refuses to restart a guest that needs one of `keys` which is not usable, because it could not start again.
-    pub(crate) fn check_keys_for_restart(
-        &self,
-        instance: &Urn,
-        mut keys: impl Iterator<Item = Uuid>,
-    ) -> Result<(), Refusal> {
-        if keys.all(|key| self.is_key_usable(key)) {
-            return Ok(());
-        }
-        Err(Refusal::conflict(message!(
-            "key.needed-for-restart",
-            "{instance} could not start again, because a workspace key of its volumes is not available; the status of the key says why"
-        )))
-    }
-
     /// Counts the workspace keys of all tenants by their key service.
     pub fn workspace_key_counts(&self) -> WorkspaceKeyCounts {
         let mut counts = WorkspaceKeyCounts::default();

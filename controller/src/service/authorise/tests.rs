@@ -340,7 +340,9 @@ fn table_detects_every_mutation() {
 #[test]
 fn only_operators_get_the_operator_view() {
     let state = state();
-    let authorised = |subject: &str, call: &Call| authorise(&state, &caller_named(subject), call).ok();
+    let authorised = |subject: &str, call: &Call| {
+        authorise(&state, &caller_named(subject), call).ok().map(|found| found.is_operator)
+    };
     let region = call(Kind::Region, "local", Operation::Get);
     assert_eq!((authorised(OPERATOR, &region), authorised(OWNER, &region)), (Some(true), Some(false)));
     assert_eq!(authorised(OWNER, &call(Kind::Instance, "acme", Operation::Get)), Some(false));

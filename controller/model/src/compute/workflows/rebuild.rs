@@ -152,20 +152,7 @@ impl Planner<'_> {
             return Err(Refusal::conflict(why));
         }
         if restarts {
-            // A rebuild replaces the boot volume, which comes first.
-            let replaced = usize::from(replaces_volumes);
-            let volumes = self.state().volumes_moving_with(instance).into_iter().skip(replaced);
-            let new_key = self.state().key_for(&instance.urn).filter(|_| replaces_volumes);
-            let keys = volumes.clone().flat_map(Object::workspace_keys).chain(new_key);
-            self.state().check_keys_for_restart(&instance.urn, keys)?;
-            let locked: Vec<Urn> =
-                volumes.filter(|volume| volume.is_locked()).map(|volume| volume.urn.clone()).collect();
-            for volume in locked {
-                self.warn(message!(
-                    "restore.volume-locked",
-                    "{volume} is locked, so the guest starts again only after you unlock it"
-                ));
-            }
+            self.check_keys_for_start(instance, replaces_volumes)?;
             self.authorise(&instance.urn, VerbSet::STOP, "stop")?;
             self.authorise(&instance.urn, VerbSet::START, "start")?;
         }
@@ -174,6 +161,38 @@ impl Planner<'_> {
             self.warn_of_stop(&instance.urn);
         } else if restarts {
             self.note(ChangeAction::Restart, &instance.urn);
+        }
+        Ok(())
+    }
+
+    /// Refuses to stop a guest that lacks a workspace key for its next start, and warns of volumes that wait for a customer key.
+    pub(super) fn check_keys_for_start(
+        &mut self,
+        instance: &Object,
+        has_new_boot_volume: bool,
+    ) -> Result<(), Refusal> {
+        let state = self.state();
+        let mut volumes = state.volumes_moving_with(instance);
+        let mut keys = Vec::new();
+        if has_new_boot_volume {
+            // The boot volume comes first.
+            volumes.drain(..volumes.len().min(1));
+            keys.extend(state.key_for(&instance.urn));
+        }
+        keys.extend(volumes.iter().flat_map(|volume| volume.workspace_keys()));
+        if is_on(instance) && !keys.into_iter().all(|key| state.is_key_usable(key)) {
+            return Err(Refusal::conflict(message!(
+                "key.needed-for-restart",
+                "{} could not start again, because a workspace key of its volumes is not available; the status of the key says why",
+                instance.urn
+            )));
+        }
+        let locked = volumes.into_iter().filter(|volume| volume.is_locked());
+        for volume in Vec::from_iter(locked.map(|volume| volume.urn.clone())) {
+            self.warn(message!(
+                "restore.volume-locked",
+                "{volume} is locked, so the guest starts again only after you unlock it"
+            ));
         }
         Ok(())
     }

@@ -107,17 +107,8 @@ impl Planner<'_> {
             return Ok(());
         }
         self.authorise(urn, VerbSet::START, "start")?;
-        if is_on(instance) {
-            let volumes = self.state().volumes_moving_with(instance);
-            self.state().check_keys_for_restart(urn, volumes.into_iter().flat_map(Object::workspace_keys))?;
-        }
+        self.check_keys_for_start(instance, false)?;
         self.note(if is_on(instance) { ChangeAction::Restart } else { ChangeAction::Start }, urn);
-        if let Some(volume) = self.state().locked_volume(instance).map(|volume| volume.urn.clone()) {
-            self.warn(message!(
-                "restore.volume-locked",
-                "{volume} is locked, so the guest starts again only after you unlock it"
-            ));
-        }
         Ok(())
     }
 }

@@ -10,7 +10,6 @@ use crate::core::command::sessions::SessionCommand;
 use crate::core::command::{
     AuditCommand, BatchStep, Command, FailoverStep, HostAction, HostCommand, ObjectReport, ObjectStorageEvent,
 };
-use crate::core::object::Proof;
 use crate::core::spec::Spec;
 
 impl Command {
@@ -54,7 +53,7 @@ impl Command {
             Self::User(_) => ClusterVersion(Kind::User.since()),
             Self::Access(_) => ClusterVersion::WITH_SECOND_FACTORS,
             Self::Session(SessionCommand::Start(new))
-                if matches!(new.proof, Proof::Provider { .. } | Proof::Emergency { .. } | Proof::Vouched) =>
+                if new.proof.clone().as_of(ClusterVersion::WITH_RECORDED_SESSIONS) != new.proof =>
             {
                 ClusterVersion::WITH_SECOND_FACTORS
             }

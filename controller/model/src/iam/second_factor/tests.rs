@@ -18,6 +18,10 @@ fn tenant(name: &str) -> Urn {
     Urn::global(Kind::Tenant, name)
 }
 
+fn region() -> Urn {
+    Urn::global(Kind::Region, "local")
+}
+
 fn require(world: &mut World, name: Option<&str>, rule: SecondFactorRule) -> Outcome {
     let urn = name.map_or(Urn::global(Kind::Region, &world.state.core.region), tenant);
     world.apply(Command::Access(Box::new(AccessCommand::Require { urn, rule })))
@@ -72,8 +76,8 @@ fn each_rule_refuses_exactly_the_credentials_without_a_second_factor() {
 fn no_rule_locks_out_the_last_administrator() {
     let mut world = World::hostless();
     for weak in [TOKEN, EMERGENCY, provider(false)] {
-        assert!(world.state.check_caller_complies(None, Operators, &weak).is_err());
-        assert!(world.state.check_caller_complies(Some("t1"), Everyone, &weak).is_err());
+        assert!(world.state.check_caller_complies(&region(), Operators, &weak).is_err());
+        assert!(world.state.check_caller_complies(&tenant("t1"), Everyone, &weak).is_err());
     }
     refused(require(&mut world, None, Everyone), RefusalClass::Conflict, "t1");
     refused(require(&mut world, Some("t1"), Operators), RefusalClass::Invalid, "everyone or nobody");
@@ -85,7 +89,7 @@ fn no_rule_locks_out_the_last_administrator() {
     assert!(world.state.members_need_second_factor("t1"), "an operator's PUT has lifted the rule");
 
     require(&mut world, None, Operators).unwrap();
-    world.state.check_caller_complies(None, Nobody, &EMERGENCY).unwrap();
+    world.state.check_caller_complies(&region(), Nobody, &EMERGENCY).unwrap();
 }
 
 #[test]
