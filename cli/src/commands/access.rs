@@ -31,7 +31,8 @@ pub(crate) enum Command {
 Examples: rempart access second-factor everyone
           rempart access second-factor operators
 
-To make the rule stricter, you must have signed in with a second factor yourself. Service accounts need none.")]
+To make the rule stricter, you must have signed in with a second factor yourself. A service account
+needs none in its own tenant, and is accepted elsewhere only if that tenant has the rule too.")]
     SecondFactor {
         /// The people who need a second factor
         #[arg(value_name = "PEOPLE")]
@@ -93,6 +94,11 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
                 "These subjects lose access until they sign in with a second factor: {}",
                 sanitise(&affected.join(", "))
             ));
+        }
+        if is_installation && second_factor == SecondFactorRule::Everyone {
+            screen.note(
+                "The members of all tenants need one too. Only their own tenants can list who lacks it.",
+            );
         }
         confirm(
             screen,

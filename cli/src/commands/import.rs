@@ -55,6 +55,9 @@ pub(crate) struct Import {
     /// Also create backup schedules; they start immediately, and delete backups beyond their retention
     #[arg(long)]
     schedules: bool,
+    /// Accept the operator's key for volumes that had a workspace key or a customer key, and get none here
+    #[arg(long)]
+    accept_operator_key: bool,
     /// Only show what would be created
     #[arg(long)]
     dry_run: bool,

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use rempart_api::workflow::Workflow;
 use rempart_api::{Kind, Urn, Verbs};
 use rempart_model::{
-    MemberEvent, Refusal, RefusalClass, SHARED_TENANT, State, VerbSet, Visibility, account_of, is_shared,
-    message,
+    MemberEvent, Refusal, RefusalClass, SHARED_TENANT, Spec, State, UserEvent, VerbSet, Visibility,
+    account_of, is_shared, message,
 };
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -33,6 +33,7 @@ pub struct Caller {
 }
 
 /// The result of a successful authorisation.
+#[derive(Debug)]
 pub(super) struct Authorisation<'a> {
     /// Whether the caller gets the operators' view of resources.
     is_operator: bool,
@@ -84,9 +85,7 @@ pub(super) fn authorise<'a>(
             let is_own = subject.strip_prefix(rempart_api::user::SUBJECT_PREFIX) == Some(urn.name());
             match call {
                 // Operators must never add a credential beside the user's own.
-                Call::User(command) if !matches!(command.event, rempart_model::UserEvent::Invite { .. }) => {
-                    is_own
-                }
+                Call::User(command) if !matches!(command.event, UserEvent::Invite { .. }) => is_own,
                 Call::Get { .. } => operator || is_own,
                 _ => operator,
             }
@@ -136,6 +135,9 @@ pub(super) fn authorise<'a>(
     if let Call::RequireSecondFactor { urn, rule } = call {
         state.check_caller_complies(urn, *rule, &caller.proof)?;
     }
+    for tenant in tenants_opened_by(state, call) {
+        state.check_may_admit_to(tenant, &caller.proof)?;
+    }
     let tenant = if matches!(call, Call::Member(_)) { urn.name() } else { urn.tenant() };
     if call.is_write() || call.is_planned() {
         check_not_suspended(state, tenant)?;
@@ -145,8 +147,24 @@ pub(super) fn authorise<'a>(
     Ok(Authorisation { is_operator, capacity })
 }
 
+/// Returns the tenants to which an operator's call can give someone access: as a new owner, or with the account of a member.
+fn tenants_opened_by<'a>(state: &'a State, call: &'a Call) -> Vec<&'a str> {
+    match call {
+        Call::Put { urn, body, .. } => match &body.spec {
+            Spec::Tenant(spec) if spec.owners.iter().any(|owner| !state.owns(urn.name(), owner)) => {
+                vec![urn.name()]
+            }
+            _ => Vec::new(),
+        },
+        Call::User(command) if matches!(command.event, UserEvent::Invite { .. }) => {
+            state.tenants_of_user(&command.urn).map(Urn::name).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
 /// The capacity in which a caller makes an authorised call. It decides which rule on second factors applies.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 enum Capacity<'a> {
     Operator,
     Member(&'a str),

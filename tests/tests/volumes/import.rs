@@ -71,7 +71,14 @@ async fn exports_with_cycles_encryption_and_many_resources_import() {
     create_sku(&lab.operator, "zz-safe", &[("encryption", "none")]).await;
     fails(&lab, home, "import out -w back", "no storage SKU here supports encryption");
     create_sku(&lab.operator, "zz-safer", &[("encryption", "luks")]).await;
-    assert!(succeeds(&lab, home, "import out -w back").contains("\"gone\" in acme/back does not exist"));
+    let manifest = std::fs::read_to_string(home.join("out/manifest.json")).expect("a manifest");
+    let with_key = manifest.replacen('{', "{\"underWorkspaceKeys\": [\"w/data\"],", 1);
+    std::fs::write(home.join("out/manifest.json"), with_key).expect("written");
+    fails(&lab, home, "import out -w back", "would get the operator's key");
+    assert!(
+        succeeds(&lab, home, "import out -w back --accept-operator-key")
+            .contains("\"gone\" in acme/back does not exist")
+    );
     let [before, after] =
         ["w", "back"].map(|workspace| json_of(&lab, home, &format!("lb front -w {workspace}")));
     assert_eq!(after["status"]["addresses"][0], before["status"]["addresses"][0]);

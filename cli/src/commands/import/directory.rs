@@ -7,7 +7,7 @@ use rempart_api::tenancy::Countable;
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
-use super::fitting::TargetCatalog;
+use super::fitting::{TargetCatalog, exported_class};
 use super::steps::{self, Action, Step};
 use super::volume::{VolumeContent, mark_of};
 use super::{
@@ -212,15 +212,13 @@ impl ImportPlan<'_> {
             None => self.print_line(&format!("{name} will be created"))?,
         }
         let size = manifest.instance(from, urn.name()).map(|instance| (instance.vcpus, instance.memory_gb));
+        let had_own_key = manifest.under_workspace_keys.contains(&format!("{from}/{}", urn.name()))
+            || exported_class(kind, &body, &manifest.storage_skus).customer_key;
         for note in self.catalog.fit(&urn, &mut body, size, &manifest.storage_skus)? {
             self.print_line(&note)?;
         }
-        let had_key = manifest.under_workspace_keys.contains(&format!("{from}/{}", urn.name()));
-        if kind == Kind::BlockStorage && had_key && !self.catalog.has_workspace_key(&urn) {
-            self.print_line(&format!(
-                "{name} does not keep its workspace key: the operator holds the key, unless you first run rempart workspace-key create {}",
-                urn.workspace()
-            ))?;
+        if kind == Kind::BlockStorage && had_own_key && existing.is_none() {
+            self.check_own_key(&urn, &body)?;
         }
         let content = match disk {
             Some(disk) => Some(self.content(&mut body, disk).await?),
@@ -254,6 +252,22 @@ impl ImportPlan<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Refuses to put a volume that had a key of its tenant under the operator's, unless the command line accepts that.
+    fn check_own_key(&self, volume: &Urn, body: &Value) -> Result<()> {
+        if self.catalog.gets_own_key(volume, body) {
+            return Ok(());
+        }
+        let loss =
+            format!("{} had a key of its own, but would get the operator's key here", full_name(volume));
+        if self.import.accept_operator_key {
+            return self.print_line(&loss);
+        }
+        Err(Failure::usage(loss).next(format!(
+            "Create the workspace and run rempart workspace-key create {}, or pass --accept-operator-key",
+            volume.workspace()
+        )))
     }
 
     /// Verifies the file of a volume, and describes it in the volume's body.

@@ -12,6 +12,17 @@ use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::kinds::full_name;
 use crate::plumbing::session::{Session, referred};
 
+/// Returns the class that the SKU of a volume had in the cloud of its export.
+pub(super) fn exported_class(
+    kind: Kind,
+    body: &Value,
+    classes: &BTreeMap<String, StorageClass>,
+) -> StorageClass {
+    let sku = sku_name(body).filter(|_| kind == Kind::BlockStorage);
+    let class = classes.iter().find(|(name, _)| sku.is_some_and(|sku| is_same_sku(name, sku)));
+    class.map(|(_, class)| *class).unwrap_or_default()
+}
+
 /// The SKUs and zones of the target cloud.
 pub(super) struct TargetCatalog {
     sizes: Vec<ResourceView>,
@@ -35,11 +46,13 @@ impl TargetCatalog {
         })
     }
 
-    /// Returns whether the workspace of a new volume is known to have a key.
-    pub(super) fn has_workspace_key(&self, volume: &Urn) -> bool {
+    /// Returns whether a new volume is known to get a customer key from its SKU, or the key of its workspace.
+    pub(super) fn gets_own_key(&self, volume: &Urn, body: &Value) -> bool {
         let keys = self.workspace_keys.iter().filter(|key| key.metadata.deleted_at.is_none());
-        keys.filter_map(|key| referred(&key.spec["workspaceRef"], Kind::Workspace, volume))
-            .any(|workspace| workspace.name() == volume.workspace())
+        let mut workspaces =
+            keys.filter_map(|key| referred(&key.spec["workspaceRef"], Kind::Workspace, volume));
+        workspaces.any(|workspace| workspace.name() == volume.workspace())
+            || self.sku(Kind::BlockStorage, body).is_some_and(|sku| StorageClass::of(sku).customer_key)
     }
 
     pub(super) fn first_zone(&self) -> Result<&str> {
@@ -142,9 +155,7 @@ impl TargetCatalog {
         let mut notes = Vec::new();
         let (kind, name) = (urn.kind(), full_name(urn));
         if let Some(old) = sku_name(body).map(str::to_owned) {
-            let class =
-                classes.iter().find(|(name, _)| kind == Kind::BlockStorage && is_same_sku(name, &old));
-            let class = class.map(|(_, class)| *class).unwrap_or_default();
+            let class = exported_class(kind, body, classes);
             let why = match self.sku(kind, body).map(StorageClass::of) {
                 None => Some("does not exist"),
                 Some(target) if class.encrypted && !target.encrypted => Some("does not encrypt"),
@@ -163,10 +174,6 @@ impl TargetCatalog {
             }
             if self.sku(kind, body).is_some_and(|sku| StorageClass::of(sku).customer_key) {
                 notes.push(format!("{name} needs your key; until then the operator's key protects its data: rempart volume unlock"));
-            } else if class.customer_key {
-                notes.push(format!(
-                    "{name} does not keep your own key: with its SKU here, the operator holds the key."
-                ));
             }
         }
         let spec = &mut body["spec"];

@@ -35,7 +35,6 @@ impl State {
         let last = self.access_to(tenant).and_then(|access| access.last_uses.get(subject)?.get(&credential));
         let is_due = last.is_none_or(|last| now.unix_ms() - last.unix_ms() >= RESOLUTION_MS)
             && self.core.version >= ClusterVersion::WITH_SECOND_FACTORS
-            && self.read_only().is_none()
             // Anyone may read the shared catalogue.
             && tenant.is_none_or(|tenant| self.knows(tenant, subject));
         is_due.then(|| AccessUse {

@@ -127,13 +127,33 @@ impl State {
         )))
     }
 
-    /// Returns whether a subject has an account, or the prefix of an identity provider. Any other can only use built-in tokens.
-    fn can_have_second_factor(&self, subject: &str) -> bool {
-        account_of(subject).map_or(subject.contains(':'), |account| self.get(&account).is_some())
+    /// Checks that an operator who could give someone access to a tenant under a rule has a second factor, as its members do.
+    ///
+    /// # Errors
+    /// [`ErrorCode::SecondFactorRequired`].
+    pub fn check_may_admit_to(&self, tenant: &str, proof: &Proof) -> Result<(), Refusal> {
+        let is_root = matches!(self.origin_of(proof), Proof::Emergency { .. });
+        if is_root || !self.members_need_second_factor(tenant) || self.complies(Some(tenant), proof) {
+            return Ok(());
+        }
+        let why = message!(
+            "access.admission-needs-second-factor",
+            "tenant {tenant} requires a second factor, so you need one to add an owner or to reset the account of a member; sign in again with one, or run rempart-controller token --emergency on a controller"
+        );
+        Err(Refusal::forbidden(why).with_code(ErrorCode::SecondFactorRequired, []))
+    }
+
+    /// Returns whether an owner can comply with the rule of a tenant. A subject without an account or a prefix only has built-in tokens.
+    fn can_comply(&self, tenant: &str, owner: &str) -> bool {
+        let Some(account) = account_of(owner) else { return owner.contains(':') };
+        // Another tenant may lift its own rule at any time, and its service accounts are then refused here.
+        let is_foreign = account.kind() == Kind::ServiceAccount && account.tenant() != tenant;
+        let is_revocable = is_foreign && self.rule_of(Some(tenant)) == SecondFactorRule::Everyone;
+        !is_revocable && self.get(&account).is_some()
     }
 
     fn would_lock_out(&self, tenant: &str, owners: &[String]) -> bool {
-        tenant != SHARED_TENANT && !owners.iter().any(|owner| self.can_have_second_factor(owner))
+        tenant != SHARED_TENANT && !owners.iter().any(|owner| self.can_comply(tenant, owner))
     }
 
     /// Refuses a list of owners of whom none could comply with the tenant's rule.
@@ -143,7 +163,7 @@ impl State {
         }
         let why = message!(
             "access.no-owner-with-second-factor",
-            "must include a user, a service account or a subject of an identity provider, because the tenant requires a second factor"
+            "must include a user, one of the tenant's service accounts or a subject of an identity provider, because the tenant requires a second factor"
         );
         Err(Refusal::invalid(vec![FieldError::new("/spec/owners", why)]))
     }
@@ -194,7 +214,7 @@ impl Tx {
     }
 
     fn require_second_factor(&mut self, urn: &Urn, rule: SecondFactorRule) -> Result<(), Refusal> {
-        self.expect(urn)?;
+        let object = self.expect(urn)?;
         let tenant = tenant_named_by(urn);
         match (tenant, rule) {
             (Some(_), SecondFactorRule::Operators) => {
@@ -205,6 +225,15 @@ impl Tx {
             _ => {}
         }
         self.update_access(tenant, |access| access.second_factor = rule);
+        if let (Spec::Tenant(spec), SecondFactorRule::Everyone) = (&object.spec, rule)
+            && self.state.would_lock_out(urn.name(), &spec.owners)
+        {
+            return Err(Refusal::conflict(message!(
+                "access.would-lock-out-owners",
+                "this rule could lock out the owners of tenant {}; first ask the operator for an owner who has a passkey or an identity provider, or is one of its service accounts",
+                urn.name()
+            )));
+        }
         Ok(())
     }
 

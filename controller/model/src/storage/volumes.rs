@@ -65,6 +65,9 @@ impl SpecRules for BlockStorageSpec {
         tx.admit_volume(&mut object, self, put.old_spec)?;
         tx.admit_late_encryption(&mut object, self)?;
         object.prefer_customer_key();
+        if put.old.is_none() {
+            tx.state.check_key_not_lost(&object)?;
+        }
         let is_on_host =
             matches!(&object.detail, Detail::Volume(volume) if volume.realised_size_gb.is_some());
         Ok(if is_on_host { tx.write(object) } else { put.activate(tx, object) })

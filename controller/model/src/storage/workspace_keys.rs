@@ -37,6 +37,27 @@ impl State {
         own.max_by_key(|key| (key.created_at, key.uid)).map(|key| key.uid)
     }
 
+    /// Refuses a new volume that would silently get the operator's key, and keep it if the destruction of its own is cancelled.
+    pub(crate) fn check_key_not_lost(&self, volume: &Object) -> Result<(), Refusal> {
+        let Detail::Volume(detail) = &volume.detail else { return Ok(()) };
+        if detail.workspace_key.is_some() || detail.customer_key.is_some() || volume.waives_encryption() {
+            return Ok(());
+        }
+        // A plain deletion is possible only for a key without data, and says that the workspace needs none.
+        let is_being_destroyed = |key: &&Arc<Object>| {
+            key.key_detail().is_some_and(|detail| detail.erases_data)
+                && self.workspace_of_key(key) == volume.urn.parent()
+        };
+        match self.of_tenant(Kind::WorkspaceKey, volume.urn.tenant()).find(is_being_destroyed) {
+            None => Ok(()),
+            Some(key) => Err(Refusal::conflict(message!(
+                "key.awaits-destruction",
+                "{} of this workspace awaits its destruction, so only the operator's key would protect a new volume; cancel the destruction, or create another key for the workspace",
+                key.urn
+            ))),
+        }
+    }
+
     /// Returns whether hosts may have a workspace key.
     pub fn is_key_usable(&self, key: Uuid) -> bool {
         self.by_uid(key).and_then(|key| key.key_condition()) == Some(KeyCondition::Usable)

@@ -145,6 +145,11 @@ fn english(event: EventType) -> (&'static str, &'static str) {
             "Workspace keys will be destroyed",
             "These workspace keys will be destroyed, with their volumes and backups. You can cancel that until the given time.",
         ),
+        EventType::AccessRestored => (
+            "Review the access to your tenant",
+            "Your provider has restored the cloud's configuration to the given time, which has undone later changes. Check your members, \
+             your keys and your rule on second factors.",
+        ),
         EventType::CertificateExpiring => (
             "Certificates expire soon",
             "These certificates expire soon. Upload renewed ones; the status of an automatic certificate says why it was not renewed.",
@@ -229,6 +234,11 @@ fn french(event: EventType) -> (&'static str, &'static str) {
         EventType::KeyDestruction => (
             "Des clés d’espace de travail vont être détruites",
             "Ces clés vont être détruites avec leurs volumes et leurs sauvegardes. Vous pouvez annuler jusqu’à la date indiquée.",
+        ),
+        EventType::AccessRestored => (
+            "Vérifiez les accès à votre organisation",
+            "Votre fournisseur a restauré la configuration du cloud à la date indiquée, ce qui a annulé les modifications ultérieures. \
+             Vérifiez vos membres, vos clés et votre règle sur le second facteur.",
         ),
         EventType::CertificateExpiring => (
             "Des certificats expirent bientôt",

@@ -399,3 +399,38 @@ fn orphans_are_for_operators_only() {
         assert_eq!(is_allowed(&state, caller, call), *caller == OPERATOR, "{caller}: {call:?}");
     }
 }
+
+#[test]
+fn operator_with_one_factor_admits_nobody_to_a_tenant_that_requires_two() {
+    let mut state = state();
+    let (acme, user) = (Urn::global(Kind::Tenant, "acme"), Urn::global(Kind::User, "ines"));
+    let rule = rempart_api::access::SecondFactorRule::Everyone;
+    let commands = [
+        Command::Put(Box::new(put(user.clone(), json!({})))),
+        Command::Put(Box::new(put(acme.clone(), json!({ "owners": ["user:ines"] })))),
+        Command::Access(Box::new(rempart_model::AccessCommand::Require { urn: acme.clone(), rule })),
+    ];
+    for (index, command) in (100..).zip(commands) {
+        apply(&mut state, index, command);
+    }
+    let with_owner = |owner: &str| {
+        let spec = put(acme.clone(), json!({ "owners": [owner] })).spec;
+        Call::Put {
+            urn: acme.clone(),
+            if_unmodified_since: None,
+            body: Box::new(Body { spec, ..Body::placeholder() }),
+        }
+    };
+    let event = UserEvent::Invite { digest: String::new(), reset: true };
+    let reset =
+        Call::User(rempart_model::UserCommand { urn: user, uid: Uuid::nil(), generation: 0, event }.into());
+    assert!(is_allowed(&state, OPERATOR, &with_owner("user:ines")));
+    for call in [with_owner("corp:mallory"), reset] {
+        assert!(!is_allowed(&state, OPERATOR, &call), "{call:?}");
+        let root = Caller {
+            proof: Proof::Emergency { issued_unix_s: u64::from(u32::MAX) },
+            ..caller_named(OPERATOR)
+        };
+        assert!(authorise(&state, &root, &call).is_ok(), "{call:?}");
+    }
+}

@@ -23,12 +23,14 @@ use super::MAX_LISTED;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::capacity::requirements;
 use crate::core::command::{Command, CompareCommand, InventoryItem, InventoryKind, ResumeCommand};
-use crate::core::object::{Detail, Object};
+use crate::core::object::{Detail, EventType, Object};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::restore::{InventoryComparison, LocationConflict, RestoreState, UnknownObject};
 use crate::core::stored_failures::lost_volume_failure;
 use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
+use crate::notifications::queue::affected;
 use crate::storage::volumes::upload::complete_after_restore;
 
 impl Tx {
@@ -56,7 +58,6 @@ impl Tx {
             | Command::Download(_)
             | Command::User(_)
             | Command::Member(_)
-            | Command::Access(_)
             | Command::Billing(_)
             | Command::Notification(_)
             | Command::ObjectStorage(_)
@@ -69,7 +70,7 @@ impl Tx {
             | Command::Expire(_)
             | Command::Adopt(_)
             | Command::Orphan(_) => Err(self.read_only(restored)),
-            // Observations, commands that operators need for recovery, token redemption, and sessions.
+            // Observations, commands that operators need for recovery, token redemption, sessions, and the rules and records of access.
             Command::Found(_)
             | Command::HostSeen(_)
             | Command::HostUnreachable(_)
@@ -79,6 +80,7 @@ impl Tx {
             | Command::Enrol(_)
             | Command::Redeem(_)
             | Command::Session(_)
+            | Command::Access(_)
             | Command::Host(_)
             | Command::Replica(_)
             | Command::Release(_)
@@ -195,7 +197,7 @@ impl Tx {
             // An instance follows its boot volume.
             _ => {
                 let boot = self.state.linked(object, Kind::BlockStorage).next();
-                self.state.core.version >= crate::core::version::ClusterVersion::WITH_MIGRATIONS
+                self.state.core.version >= ClusterVersion::WITH_MIGRATIONS
                     && boot.and_then(Object::placement).is_some_and(|placement| *placement.host == *host)
             }
         }
@@ -369,12 +371,28 @@ impl Tx {
             )));
         }
         self.find_remote_volumes();
+        self.notify_of_restore();
         let now = self.now;
         self.update_restored(|restored| {
             restored.opened_at = Some(now);
             restored.hosts.clear();
         });
         Ok(Answer::Accepted)
+    }
+
+    /// Tells all tenants that their changes since the backup are undone, because those may have withdrawn someone's access.
+    fn notify_of_restore(&mut self) {
+        let Some(taken_at) = self.state.read_only().map(|restored| restored.taken_at) else { return };
+        if self.state.core.version < ClusterVersion::WITH_SECOND_FACTORS {
+            return;
+        }
+        for tenant in Vec::from_iter(self.state.of_kind(Kind::Tenant).map(|tenant| tenant.urn.clone())) {
+            self.notify(
+                tenant.name(),
+                EventType::AccessRestored,
+                &affected(&tenant, Some(taken_at.to_string())),
+            );
+        }
     }
 
     /// Makes instances wait for those of their volumes that migrations since the backup have left on another host.
@@ -394,8 +412,7 @@ impl Tx {
                 .leaving
                 .retain(|disk| self.state.get(&disk.volume).is_none_or(|volume| !is_remote(&&**volume)));
             // A rebuild cannot complete with a new boot volume on another host. That volume stays as an unattached one.
-            let is_stranded = self.state.core.version
-                >= crate::core::version::ClusterVersion::WITH_RECOVERY_UNDO
+            let is_stranded = self.state.core.version >= ClusterVersion::WITH_RECOVERY_UNDO
                 && before
                     .pending_volumes()
                     .filter_map(|urn| self.state.get(urn))

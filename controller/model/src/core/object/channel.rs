@@ -71,6 +71,7 @@ event_types! {
     QuotaWarning = "quota.warning" in Some(Topic::Quotas),
     KeyFailing = "key.failing" in Some(Topic::Credentials),
     KeyDestruction = "key.destruction-scheduled" in Some(Topic::Credentials),
+    AccessRestored = "access.restored" in Some(Topic::Credentials),
 }
 
 impl EventType {

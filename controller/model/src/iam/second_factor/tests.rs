@@ -110,6 +110,33 @@ fn service_account_is_neither_a_back_door_nor_deleted_as_the_last_owner() {
 }
 
 #[test]
+fn account_of_another_tenant_is_no_sufficient_owner() {
+    let mut world = World::hostless();
+    let owner = world.actor.clone();
+    set_owner(&mut world, "side", &owner).unwrap();
+    world.put(&Urn::in_tenant(Kind::ServiceAccount, "side", "bot"), json!({ "keys": [] })).unwrap();
+    set_owner(&mut world, "t1", "sa:side/bot").unwrap();
+    refused(require(&mut world, Some("t1"), Everyone), RefusalClass::Conflict, "lock out the owners");
+    assert!(!world.state.members_need_second_factor("t1"));
+    set_owner(&mut world, "t1", "corp:alice").unwrap();
+    require(&mut world, Some("t1"), Everyone).unwrap();
+    refused(set_owner(&mut world, "t1", "sa:side/bot"), RefusalClass::Invalid, "requires a second factor");
+}
+
+#[test]
+fn restored_cluster_accepts_rules_records_emergencies_and_tells_its_tenants() {
+    let mut world = World::hostless();
+    world.subscribe();
+    let backup = world.state.clone();
+    world.restore(&backup);
+    require(&mut world, None, Operators).unwrap();
+    let used = world.state.unrecorded_use(None, "root", &EMERGENCY, world.state.core.clock).unwrap();
+    world.apply(Command::Access(Box::new(AccessCommand::Used(vec![used])))).unwrap();
+    world.apply(Command::Resume(crate::ResumeCommand { without: Vec::new() })).unwrap();
+    assert!(world.deliver("hook")[0].starts_with("access.restored t1 ("));
+}
+
+#[test]
 fn earlier_use_does_not_hide_an_emergency() {
     let mut world = World::hostless();
     let unrecorded =

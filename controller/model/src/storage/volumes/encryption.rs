@@ -28,6 +28,11 @@ impl Object {
         matches!(&self.detail, Detail::Volume(volume) if volume.locked)
     }
 
+    /// Returns whether a new volume asks for no more encryption than its SKU has.
+    pub(crate) fn waives_encryption(&self) -> bool {
+        self.extensions.get(DECRYPT).is_some_and(|value| value == "on")
+    }
+
     /// Takes a volume with a customer key off its workspace key, because a key that only the tenant holds protects more.
     pub(super) fn prefer_customer_key(&mut self) {
         if let Detail::Volume(volume) = &mut self.detail
@@ -93,8 +98,7 @@ impl State {
         has_customer_key: bool,
         workspace_key: Option<Uuid>,
     ) {
-        let is_waived = volume.extensions.get(DECRYPT).is_some_and(|value| value == "on");
-        if is_waived || self.core.version < ClusterVersion::WITH_INHERITED_ENCRYPTION {
+        if volume.waives_encryption() || self.core.version < ClusterVersion::WITH_INHERITED_ENCRYPTION {
             return;
         }
         if let Detail::Volume(detail) = &mut volume.detail {

@@ -177,6 +177,7 @@ fn destruction_needs_consent_can_be_cancelled_and_spares_other_data() {
     record(&mut world, KeyEvent::Scheduled(Timestamp::from_unix_ms(0))).unwrap();
     assert!(world.deliver("hook")[0].starts_with("key.destruction-scheduled k"));
     assert_eq!([&instance("vm"), &only].map(|urn| reason(&world, urn)), ["KeyUnavailable"; 2]);
+    refused(world.put(&volume("late"), volume_spec(1)), RefusalClass::Conflict, "awaits its destruction");
     world.workflow(&key("k"), "cancel-destruction", json!({})).unwrap();
     assert!(record(&mut world, KeyEvent::Due).is_err());
     assert_eq!(reason(&world, &instance("vm")), "");
