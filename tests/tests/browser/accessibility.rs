@@ -1,4 +1,4 @@
-//! Checks that axe-core finds no violations on any page or in its forms.
+//! Checks that axe-core finds no violations on any page or in its dialogs, and that each dialog starts afresh.
 
 use serde_json::json;
 
@@ -54,33 +54,7 @@ pub(super) const OPERATOR_PAGES: &[&str] = &[
     "/region/resources",
 ];
 
-/// A script that audits the page, then each kind of dialog that its buttons open. It confirms no dialog.
-const AUDIT_SCRIPT: &str = "return (async () => {
-    const found = [];
-    const settle = () => new Promise((done) => setTimeout(done, 100));
-    const look = async (part) => {
-        const { violations } = await axe.run(part, { resultTypes: ['violations'] });
-        found.push(...violations.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html).join(' ')}`));
-    };
-    await look(document);
-    if (document.documentElement.scrollWidth > innerWidth) found.push('it is wider than the window');
-    for (const button of document.querySelectorAll('.facts button:not(dialog *)')) {
-        const excess = button.getBoundingClientRect().right - button.closest('.facts > *').getBoundingClientRect().right;
-        if (excess > 1) found.push(`${button.textContent} is wider than its column`);
-    }
-    const openers = [...document.querySelectorAll('main [aria-haspopup=dialog]:not([aria-disabled=true])')];
-    for (const opener of arguments[0] ? new Map(openers.map((one) => [one.textContent, one])).values() : []) {
-        opener.click();
-        // A dialog opens a frame after it is rendered, which is late on a busy server.
-        do await settle(); while (document.querySelector('dialog:not([open], .palette)'));
-        const dialog = document.querySelector('dialog[open]');
-        if (!dialog) continue;
-        await look(dialog);
-        dialog.close();
-        await settle();
-    }
-    return found;
-})()";
+const AUDIT_SCRIPT: &str = include_str!("audit.js");
 
 pub(super) async fn check(fixture: &Fixture, axe: &str, path: &str, with_dialogs: bool) {
     fixture.go(path).await;

@@ -234,6 +234,16 @@ impl Browser {
         }
     }
 
+    /// Limits the bytes per second that the browser sends, or lifts the limit.
+    pub(crate) async fn limit_uploads(&self, rate: Option<i32>) {
+        let conditions = json!({ "offline": false, "latency": 0, "downloadThroughput": -1, "uploadThroughput": rate.unwrap_or(-1) });
+        for (command, parameters) in
+            [("Network.enable", json!({})), ("Network.emulateNetworkConditions", conditions)]
+        {
+            self.devtools(command, parameters).await.expect("the browser takes the limit");
+        }
+    }
+
     /// Connects a new virtual authenticator that verifies its user, and returns its id.
     pub(crate) async fn add_authenticator(&self) -> String {
         let options = json!({

@@ -18,6 +18,7 @@ mod certificates;
 pub(crate) mod chromium;
 mod connection;
 mod declared;
+mod dialogs;
 mod documents;
 mod endpoints;
 mod enforced;

@@ -149,6 +149,22 @@ export async function create(ref: string, body: Body): Promise<void> {
 export const remove = (ref: string, version?: number) =>
   call<void>({ method: "DELETE", path: apiPath(ref), headers: versionHeader(version) });
 
+/** Continues an action that has created `ref`. If the rest fails or is cancelled, that resource is deleted again. */
+export async function orRemove(ref: string, signal: AbortSignal, rest: () => Promise<unknown>): Promise<void> {
+  // This request outlives the page.
+  const removeOnExit = () => void fetch(apiPath(ref), { method: "DELETE", headers: { "x-rempart-web": "1" }, keepalive: true });
+  addEventListener("pagehide", removeOnExit);
+  try {
+    signal.throwIfAborted();
+    await rest();
+  } catch (error) {
+    await remove(ref).catch(() => {});
+    throw error;
+  } finally {
+    removeEventListener("pagehide", removeOnExit);
+  }
+}
+
 /** Builds the request for an action on a resource, such as `cordon`. */
 export const actionRequest = (ref: string, action: string, body?: unknown): Request => ({
   method: "POST",

@@ -60,6 +60,49 @@ export function differences(base: unknown, theirs: unknown, path = ""): Differen
   return members.flatMap((member) => differences(base[member], theirs[member], path ? `${path}.${member}` : member));
 }
 
+/** The concurrent changes that the user must see before an action continues. */
+export class Conflict extends Error {
+  constructor(readonly changes: readonly Difference[]) {
+    super();
+  }
+}
+
+/** Throws a `Conflict` unless the user has already accepted all these changes. */
+export function checkAccepted(changes: readonly Difference[], accepted: readonly Difference[]): void {
+  if (changes.some((change) => !accepted.some((other) => equal(change, other)))) throw new Conflict(changes);
+}
+
+/** Returns the difference that shows that a resource was deleted and created again, if it was. */
+export const replacementOf = (before: Resource<unknown, unknown>, now: Resource<unknown, unknown>) =>
+  differences(before.metadata.createdAt, now.metadata.createdAt, "metadata.createdAt");
+
+/** One value of a document: as it was stored at the opening of a form and is now, and as the form writes it. */
+interface Versions {
+  opened: unknown;
+  latest: unknown;
+  /** The form's output before the user's changes. It may spell out defaults that `opened` omits. */
+  untouched: unknown;
+  edited: unknown;
+  /** The form's output for the latest version. It differs from `edited` if the form adds to a list, or removes from one. */
+  reapplied: unknown;
+}
+
+/** Applies only the user's changes to the latest version. Adds the concurrent changes that this overwrites to `conflicts`. */
+export function rebased(versions: Versions, conflicts: Difference[], path = ""): unknown {
+  const { opened, latest, untouched, edited, reapplied } = versions;
+  if (equal(untouched, edited)) return latest;
+  const all = Object.values(versions).filter((value) => value !== undefined);
+  if (edited === undefined || !all.every((value) => hasMembers(value) && !Array.isArray(value))) {
+    if (!equal(opened, latest) && !equal(latest, edited) && equal(edited, reapplied)) conflicts.push([path, opened, latest]);
+    return reapplied;
+  }
+  const members = [...new Set(all.flatMap((value) => Object.keys(value as object)))].map((member) => {
+    const inside = Object.fromEntries(Object.entries(versions).map(([version, value]) => [version, value?.[member]]));
+    return [member, rebased(inside as unknown as Versions, conflicts, path ? `${path}.${member}` : member)];
+  });
+  return Object.fromEntries(members.filter(([, value]) => value !== undefined));
+}
+
 /** Merges additions and removals. An item that both sides changed is matched by position. */
 function mergedList(base: unknown[], mine: unknown[], theirs: unknown[]): unknown[] {
   const has = (list: unknown[], a: unknown) => list.some((b) => equal(a, b));

@@ -1,11 +1,11 @@
 // Dry runs, which check permissions, and find unknown fields and warnings, before anything is written.
 
-import { useEffect, useState } from "preact/hooks";
+import { useContext, useEffect, useState } from "preact/hooks";
 import { localiseMessage, rememberWarnings } from "../messages";
 import { t } from "../locales";
 import { Problem, call, problemOf, type Request } from "./call";
 import { apiPath } from "./path";
-import { useLoaded } from "./poll";
+import { Dormant, useLoaded } from "./poll";
 import type { DryRunAnswer, Verdict, ResourceWrite } from "./resource";
 import { useTick } from "./tick";
 
@@ -76,8 +76,9 @@ export function useRefusal(write: ResourceWrite | undefined): { checked: boolean
   const [answer, setAnswer] = useState<{ key: string; refusal: unknown }>();
   // The answer also depends on the state of other resources.
   const tick = useTick();
+  const isDormant = useContext(Dormant);
   useEffect(() => {
-    if (!write) return;
+    if (!write || isDormant) return;
     let stale = false;
     const check = async () => {
       const problem = (await dryRun("writes", { writes: [{ path: apiPath(write.ref), body: write.body }] }))[0]?.problem;

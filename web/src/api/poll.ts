@@ -1,6 +1,7 @@
 // Loading and polling, for data that is not watched. Answers that the server aggregates have no events.
 
-import { useEffect, useState } from "preact/hooks";
+import { createContext } from "preact";
+import { useContext, useEffect, useState } from "preact/hooks";
 import { get } from "./call";
 import { useTick } from "./tick";
 
@@ -26,10 +27,15 @@ export function usePolled<T>(path: string, intervalMs: number): { now: T | undef
   return result;
 }
 
+/** Whether a component only renders the button of its closed dialog, and so loads nothing. */
+export const Dormant = createContext(false);
+
 /** Loads data that a page can do without, whenever `inputs` change. Errors are ignored, and the last result stays until the next. */
 export function useLoaded<T>(load: () => Promise<T> | undefined, inputs: readonly unknown[]): T | undefined {
   const [result, setResult] = useState<T>();
+  const isDormant = useContext(Dormant);
   useEffect(() => {
+    if (isDormant) return;
     let stale = false;
     void load()?.then(
       (loaded) => stale || setResult(loaded),

@@ -1,12 +1,13 @@
 // Bulk actions on selected rows, with a result for each row.
 
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { type RequiredPermission } from "../api/dry-run";
+import { useLoaded } from "../api/poll";
 import { t } from "../locales";
-import { Dialog, errorMessage } from "./dialog";
-import { Button } from "./button";
+import { DialogButton, errorMessage, type Attempt } from "./dialog";
 import type { Snippets } from "./commands";
 import { Checkbox } from "./field";
+import { dialog } from "./opening";
 import { Badge } from "./state";
 import { Warnings } from "./warnings";
 
@@ -59,97 +60,66 @@ const mergeSnippets = (all: Snippets[]): Snippets => ({
   terraform: all.flatMap((item) => item.terraform ?? []).join("\n"),
 });
 
-export function Bulk<R>({ rows, nameOf, actions }: Props<R>) {
-  const [chosen, choose] = useState<{ action: BulkAction<R>; rows: readonly R[] }>();
+export const Bulk = <R,>({ actions, ...props }: Props<R>) => (
+  // The group stays without rows, because an open dialog still shows the results of those that it has deleted.
+  <div {...(props.rows.length > 0 && { class: "row chosen", role: "group", "aria-label": t.selectedCount(props.rows.length) })}>
+    {props.rows.length > 0 && <b>{t.selectedCount(props.rows.length)}</b>}
+    {actions.map((action) => (
+      <BulkButton key={action.label} action={action} {...props} />
+    ))}
+  </div>
+);
+
+const BulkButton = dialog(<R,>({ rows, nameOf, action }: Omit<Props<R>, "actions"> & { action: BulkAction<R> }) => {
   const [results, setResults] = useState<ReadonlyMap<string, string | true>>(new Map());
-  /** The prepared action of each row, or the reason why there is none. */
-  const [prepared, setPrepared] = useState<ReadonlyMap<R, PreparedAction | string>>();
   const [option, setOption] = useState(false);
-  useEffect(() => {
-    let stale = false;
-    setPrepared(undefined);
-    if (!chosen) return;
-    const { disabledReason, prepare } = chosen.action;
-    const entry = async (row: R) => [row, disabledReason(row) ?? (await prepare(row, option).catch(errorMessage))] as const;
-    void mapLimited(chosen.rows, entry).then((all) => stale || setPrepared(new Map(all)));
-    return () => void (stale = true);
-  }, [chosen, option]);
-  const begin = (action: BulkAction<R>) => {
-    setResults(new Map());
-    setPrepared(undefined);
-    setOption(false);
-    choose({ action, rows });
-  };
-  const run = async () => {
-    if (!prepared || results.size) return;
-    const note = (row: R, result: string | true) => setResults((known) => new Map(known).set(nameOf(row), result));
-    await mapLimited([...prepared], async ([row, action]) =>
-      note(row, typeof action === "string" ? action : await action.task().then(() => true as const, errorMessage)),
-    );
+  const entry = async (row: R) => [row, action.disabledReason(row) ?? (await action.prepare(row, option).catch(errorMessage))] as const;
+  const loaded = useLoaded(async () => ({ option, entries: new Map(await mapLimited(rows, entry)) }), [option]);
+  /** The prepared action of each row, or the reason why there is none. */
+  const prepared = loaded?.option === option ? loaded.entries : undefined;
+  const hasRun = results.size > 0;
+  const run = async ({ signal }: Attempt) => {
+    if (!prepared || hasRun) return;
+    await mapLimited([...prepared], async ([row, one]) => {
+      signal.throwIfAborted();
+      const result = typeof one === "string" ? one : await one.task().then(() => true as const, errorMessage);
+      setResults((known) => new Map(known).set(nameOf(row), result));
+    });
   };
   const ready = [...(prepared?.values() ?? [])].filter((item) => typeof item !== "string");
-  // Keep the results visible after their rows have been deleted.
-  if (!rows.length && !chosen) return null;
+  if (!rows.length) return null;
   return (
-    <div class="row chosen" role="group" aria-label={t.selectedCount(rows.length)}>
-      <b>{t.selectedCount(rows.length)}</b>
-      {actions.map((action) => (
-        <Button
-          key={action.label}
-          opens
-          kind={action.danger ? "danger" : undefined}
-          requires={rows.map(action.requires)}
-          onClick={() => begin(action)}
-        >
-          {action.label}
-        </Button>
-      ))}
-      {chosen && (
-        <Dialog
-          title={t.labelled(chosen.action.label, t.selectedCount(chosen.rows.length))}
-          confirm={results.size ? t.close : chosen.action.label}
-          danger={Boolean(chosen.action.danger) && !results.size}
-          typed={chosen.action.danger && !results.size ? chosen.action.label.toLowerCase() : undefined}
-          staysOpen={!results.size}
-          isSilent
-          disabledReason={prepared ? undefined : t.loading}
-          snippets={prepared && mergeSnippets(ready.map(({ snippets }) => snippets))}
-          task={run}
-          onClose={() => choose(undefined)}
-        >
-          <p>{chosen.action.description}</p>
-          {chosen.action.option && !results.size && (
-            <Checkbox
-              label={chosen.action.option}
-              checked={option}
-              onValue={(checked) => (setPrepared(undefined), setOption(checked))}
-            />
-          )}
-          <ul class="plain results" aria-live="polite">
-            {chosen.rows.map((row) => {
-              const result = results.get(nameOf(row));
-              const action = prepared?.get(row);
-              return (
-                <li key={nameOf(row)} class="row">
-                  <b>{nameOf(row)}</b>
-                  <small>{typeof action === "string" ? !result && action : action?.sideEffects}</small>
-                  {result === true ? (
-                    <Badge tone="good">{t.accepted}</Badge>
-                  ) : (
-                    result && (
-                      <>
-                        <Badge tone="bad">{t.rejected}</Badge>
-                        <small>{result}</small>
-                      </>
-                    )
-                  )}
-                </li>
-              );
-            })}
-          </ul>
-          <Warnings warnings={[...new Set(ready.flatMap(({ warnings = [] }) => warnings))]} />
-        </Dialog>
-      )}
-    </div>
+    <DialogButton
+      label={action.label}
+      kind={action.danger ? "danger" : undefined}
+      requires={rows.map(action.requires)}
+      title={t.labelled(action.label, t.selectedCount(rows.length))}
+      confirm={hasRun ? t.close : action.label}
+      danger={Boolean(action.danger) && !hasRun}
+      typed={action.danger && !hasRun ? action.label.toLowerCase() : undefined}
+      staysOpen={!hasRun}
+      isSilent
+      disabledReason={prepared ? undefined : t.loading}
+      snippets={prepared && mergeSnippets(ready.map(({ snippets }) => snippets))}
+      task={run}
+    >
+      <p>{action.description}</p>
+      {action.option && !hasRun && <Checkbox label={action.option} checked={option} onValue={setOption} />}
+      <ul class="plain results" aria-live="polite">
+        {rows.map((row) => {
+          const result = results.get(nameOf(row));
+          const one = prepared?.get(row);
+          return (
+            <li key={nameOf(row)} class="row">
+              <b>{nameOf(row)}</b>
+              <small>{typeof one === "string" ? !result && one : one?.sideEffects}</small>
+              {result && <Badge tone={result === true ? "good" : "bad"}>{result === true ? t.accepted : t.rejected}</Badge>}
+              {typeof result === "string" && <small>{result}</small>}
+            </li>
+          );
+        })}
+      </ul>
+      <Warnings warnings={[...new Set(ready.flatMap(({ warnings = [] }) => warnings))]} />
+    </DialogButton>
   );
-}
+});

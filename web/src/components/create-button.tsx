@@ -8,11 +8,9 @@ import { t } from "../locales";
 import { DialogButton, type DialogButtonProps } from "./dialog";
 import { createSnippets } from "./commands";
 import { useDraft } from "./draft";
+import { dialog } from "./opening";
 
-interface Props extends Pick<
-  DialogButtonProps,
-  "label" | "kind" | "title" | "blocked" | "disabledReason" | "onOpen" | "children"
-> {
+interface Props extends Pick<DialogButtonProps, "label" | "kind" | "title" | "blocked" | "disabledReason" | "children"> {
   /** The resource as described by the form fields. */
   resource: ResourceWrite;
   /** Updates the form fields from the YAML view. */
@@ -46,7 +44,7 @@ export function useNewResource(resource: ResourceWrite, read: Props["read"], rem
   return { draft, written, snippets: { ...createSnippets(written), ...(rempart && !draft.extras.length && { rempart }) } };
 }
 
-export function CreateButton({ resource, read, rempart, onCreated, isPending, warns, confirm = t.create, ...props }: Props) {
+export const CreateButton = dialog(({ resource, read, rempart, onCreated, isPending, warns, confirm = t.create, ...props }: Props) => {
   const { draft, written, snippets } = useNewResource(resource, read, rempart, isPending);
   return (
     <DialogButton
@@ -60,4 +58,4 @@ export function CreateButton({ resource, read, rempart, onCreated, isPending, wa
       onDone={() => onCreated?.(written.ref)}
     />
   );
-}
+});

@@ -1,17 +1,21 @@
-// Confirmation dialogs for actions, with busy state and error display.
+// The dialog of an action. It shows concurrent changes and warnings before it acts, and stops its task when it is cancelled.
 
 import type { ComponentChildren } from "preact";
-import { useEffect, useId, useRef, useState } from "preact/hooks";
-import { Problem } from "../api/call";
-import type { RequiredPermission } from "../api/dry-run";
+import { useContext, useEffect, useId, useRef, useState } from "preact/hooks";
+import { Problem, find } from "../api/call";
+import { Conflict, bodyOf, checkAccepted, differences, replacementOf, type Difference } from "../api/change";
+import { writePermission, type RequiredPermission } from "../api/dry-run";
 import { siblings } from "../api/path";
-import type { ResourceWrite } from "../api/resource";
+import { Dormant, useLoaded } from "../api/poll";
+import type { Resource, ResourceWrite } from "../api/resource";
 import { tick } from "../api/tick";
 import { t } from "../locales";
 import { Button, ErrorNotice, type ButtonProps } from "./button";
 import { Commands, type Snippets } from "./commands";
 import { confirmRequest } from "./confirmation";
+import { ConflictNotice } from "./conflict";
 import { DraftViews, type Draft } from "./draft";
+import { DialogRole, dialog, type Opening } from "./opening";
 import { Warnings, useWriteWarnings } from "./warnings";
 
 export function errorMessage(error: unknown): string {
@@ -43,6 +47,20 @@ export function useTask(): {
   return { busy, problem, run };
 }
 
+/** Loads data that a form needs, whenever `inputs` change. */
+export function useRequired<T>(load: () => Promise<T>, inputs: readonly unknown[] = []): { value?: T; problem?: string } {
+  const attempt = () => load().then((value) => ({ value }), (error: unknown) => ({ problem: errorMessage(error) }));
+  return useLoaded<{ value?: T; problem?: string }>(attempt, inputs) ?? {};
+}
+
+/** One attempt to carry out a dialog's action. */
+export interface Attempt {
+  /** Aborts when the dialog closes. A task with several steps must then stop, and undo the earlier ones. */
+  signal: AbortSignal;
+  /** The concurrent changes that the user has seen, and has chosen to continue despite. */
+  accepted: readonly Difference[];
+}
+
 interface DialogProps {
   title: string;
   children?: ComponentChildren;
@@ -60,65 +78,73 @@ interface DialogProps {
   isSilent?: boolean;
   /** The PUT that `task` makes. If its dry run has warnings, the dialog shows them and asks again. */
   warnsOf?: ResourceWrite | undefined;
-  task: () => Promise<unknown>;
-  onClose: (done: boolean) => void;
+  /** Whether `task` itself finds the concurrent changes that matter. Otherwise the dialog shows all of them. */
+  findsConflicts?: boolean;
+  task: (attempt: Attempt) => Promise<unknown>;
+  onDone?: (() => void) | undefined;
+}
+
+/** Returns the changes to a resource since it was read. */
+async function changesSince(view: Resource<unknown, unknown>): Promise<Difference[]> {
+  const now = await find<Resource>(view.metadata.ref);
+  if (!now || now.metadata.resourceVersion === view.metadata.resourceVersion) return replacementOf(view, now ?? view);
+  return [...replacementOf(view, now), ...differences(bodyOf(view), bodyOf(now))];
 }
 
 /** A modal dialog that explains an action and runs it on confirmation. */
-export function Dialog({
-  title,
-  children,
-  confirm,
-  danger,
-  snippets,
-  draft,
-  typed,
-  disabledReason,
-  staysOpen,
-  isSilent,
-  warnsOf,
-  task,
-  onClose,
-}: DialogProps) {
-  const dialog = useRef<HTMLDialogElement>(null);
+function Dialog({ title, children, confirm, danger, snippets, draft, typed, warnsOf, view, onClose, ...props }: DialogProps & Opening) {
+  const element = useRef<HTMLDialogElement>(null);
   const { busy, problem, run } = useTask();
   const [text, setText] = useState("");
+  const [conflicts, setConflicts] = useState<readonly Difference[]>([]);
+  const [closing] = useState(() => new AbortController());
   const { warnings, mayWrite } = useWriteWarnings(JSON.stringify(warnsOf));
   const heading = useId();
   useEffect(() => {
     const before = document.activeElement;
-    dialog.current?.showModal();
+    element.current?.showModal();
     // Focus the first field. Without one, focus Cancel for a destructive action and the submit button otherwise.
     const first =
-      dialog.current?.querySelector("input, select, textarea") ??
-      dialog.current?.querySelector(danger ? ".end button" : "[type=submit]");
+      element.current?.querySelector("input, select, textarea") ??
+      element.current?.querySelector(danger ? ".end button" : "[type=submit]");
     if (first instanceof HTMLElement) first.focus();
-    // Return the focus to the opener if it still exists.
-    return () => void (before instanceof HTMLElement && before.isConnected && before.focus());
+    return () => {
+      closing.abort();
+      if (before instanceof HTMLElement && before.isConnected) before.focus();
+    };
   }, []);
-  const submit = async (event: Event) => {
-    event.preventDefault();
-    if (submitDisabledReason || busy) return;
-    let isDone = false;
-    await run(async () => {
-      await draft?.check();
-      if (warnsOf && !(await mayWrite(warnsOf))) return;
-      await task();
-      isDone = true;
-    });
-    if (!isDone) return;
+  const cancel = () => {
+    closing.abort();
+    onClose(false);
+  };
+  const carryOut = async () => {
+    await draft?.check();
+    if (view && !props.findsConflicts) checkAccepted(await changesSince(view), conflicts);
+    if (warnsOf && !(await mayWrite(warnsOf))) return;
+    closing.signal.throwIfAborted();
+    await props.task({ signal: closing.signal, accepted: conflicts });
+    // A request that was already sent cannot be cancelled, so its success is reported even if the dialog has closed.
     draft?.forget();
     tick();
-    if (staysOpen) return;
-    // An action with several requests is named after its last, for which the others prepare.
-    const request = snippets?.requests.at(-1);
-    if (request && !isSilent) confirmRequest(request);
-    onClose(true);
+    if (props.staysOpen) return;
+    // An action with several requests is named after its last one that is not a clean-up.
+    const request = snippets?.requests.findLast(({ method }) => method !== "DELETE") ?? snippets?.requests.at(-1);
+    if (request && !props.isSilent) confirmRequest(request);
+    if (!closing.signal.aborted) onClose(true);
+    props.onDone?.();
   };
-  const submitDisabledReason =
-    draft?.syntaxError ?? disabledReason ?? (typed && text !== typed ? t.confirmationRequired(typed) : undefined);
+  const showConflict = (error: unknown) => {
+    if (!(error instanceof Conflict)) throw error;
+    setConflicts(error.changes);
+  };
+  const submit = (event: Event) => {
+    event.preventDefault();
+    if (!disabledReason && !busy) void run(() => carryOut().catch(showConflict));
+  };
+  const disabledReason =
+    draft?.syntaxError ?? props.disabledReason ?? (typed && text !== typed ? t.confirmationRequired(typed) : undefined);
   return (
-    <dialog ref={dialog} aria-labelledby={heading} onCancel={() => onClose(false)} onClose={() => onClose(false)}>
+    <dialog ref={element} aria-labelledby={heading} onCancel={(event) => event.target === element.current && cancel()} onClose={cancel}>
       <form onSubmit={submit}>
         <h2 id={heading}>{title}</h2>
         {draft ? <DraftViews draft={draft}>{children}</DraftViews> : children}
@@ -128,13 +154,14 @@ export function Dialog({
             <input value={text} autocomplete="off" spellcheck={false} onInput={(event) => setText(event.currentTarget.value)} />
           </label>
         )}
+        {conflicts.length > 0 && <ConflictNotice changes={conflicts} />}
         <Warnings warnings={warnings} />
         <ErrorNotice>{problem}</ErrorNotice>
         {snippets && <Commands snippets={snippets} />}
         <div class="row end">
-          <Button onClick={() => onClose(false)}>{t.cancel}</Button>
-          <Button type="submit" kind={danger ? "danger" : "main"} busy={busy} disabledReason={submitDisabledReason}>
-            {warnings.length ? t.continueAnyway : confirm}
+          <Button onClick={cancel}>{t.cancel}</Button>
+          <Button type="submit" kind={danger ? "danger" : "main"} busy={busy} disabledReason={disabledReason}>
+            {warnings.length || conflicts.length ? t.continueAnyway : confirm}
           </Button>
         </div>
       </form>
@@ -148,7 +175,7 @@ function permissionOf(snippets: Snippets | undefined): RequiredPermission | unde
   return first?.headers?.["if-none-match"] ? { method: "PUT", path: siblings(first.path) } : first;
 }
 
-export interface DialogButtonProps extends Omit<DialogProps, "title" | "confirm" | "onClose"> {
+export interface DialogButtonProps extends Omit<DialogProps, "title" | "confirm"> {
   /** The text of the button, and the default for `title` and `confirm`. */
   label: string;
   title?: string;
@@ -156,39 +183,31 @@ export interface DialogButtonProps extends Omit<DialogProps, "title" | "confirm"
   /** A sign that replaces the label, except for screen readers. */
   symbol?: string;
   kind?: ButtonProps["kind"];
-  /** The required permission, if it differs from that of the first request. */
-  requires?: RequiredPermission | undefined;
+  /** The resource that the action changes. Its button is disabled while that is being deleted. */
+  view?: Resource<unknown, unknown> | undefined;
+  /** The required permission, if it is neither that to change `view` nor that of the first request. */
+  requires?: ButtonProps["requires"];
   blocked?: string | false | undefined;
-  /** Called on opening, to initialise the form from the current state. */
-  onOpen?: (() => void) | undefined;
-  onDone?: (() => void) | undefined;
-  /** Called on closing, whether or not the action was carried out. */
-  onClosed?: () => void;
 }
 
 /** A button that opens a confirmation dialog. */
-export function DialogButton({ label, symbol, kind, blocked, requires, ...props }: DialogButtonProps) {
-  const [open, setOpen] = useState(false);
-  const closed = (done: boolean) => {
-    setOpen(false);
-    props.onClosed?.();
-    if (done) props.onDone?.();
-    // Discard YAML-only edits, which would otherwise reappear the next time.
-    else props.draft?.forget();
-  };
-  return (
-    <>
-      <Button
-        opens
-        disabledReason={blocked}
-        requires={requires ?? permissionOf(props.snippets)}
-        kind={kind}
-        onClick={() => (props.onOpen?.(), setOpen(true))}
-      >
+export const DialogButton = dialog(({ label, symbol, kind, blocked, requires, view, ...props }: DialogButtonProps) => {
+  const role = useContext(DialogRole)!;
+  const reason = view?.metadata.deletedAt ? t.errors.deleting : blocked;
+  const permission = requires ?? (view ? writePermission(view.metadata.ref) : permissionOf(props.snippets));
+  const content =
+    "open" in role ? (
+      <Button opens disabledReason={reason} requires={permission} kind={kind} onClick={role.open}>
         {symbol && <span aria-hidden="true">{symbol}</span>}
         {symbol ? <span class="visually-hidden">{label}</span> : label}
       </Button>
-      {open && <Dialog title={label} confirm={label} {...props} onClose={closed} />}
-    </>
+    ) : (
+      <Dialog title={label} confirm={label} {...props} {...role} />
+    );
+  // The button checks its permission while the dialog is closed, and the dialog may contain further ones.
+  return (
+    <DialogRole.Provider value={undefined}>
+      <Dormant.Provider value={false}>{content}</Dormant.Provider>
+    </DialogRole.Provider>
   );
-}
+});

@@ -7,6 +7,7 @@ import { differences, merged } from "../api/change";
 import { nameOf } from "../api/path";
 import { t } from "../locales";
 import { Button, ErrorNotice } from "./button";
+import { useLeaveGuard } from "./router";
 
 export interface Draft<D extends object = object> {
   /** The document as the form fields describe it, with the YAML edits applied. */
@@ -25,6 +26,7 @@ export interface Draft<D extends object = object> {
   write: (document: object | undefined) => void;
   /** Validates the draft before it is submitted. */
   check: () => Promise<void>;
+  /** Discards the YAML edits, once they have been submitted. */
   forget: () => void;
 }
 
@@ -51,6 +53,7 @@ export function useDraft<D extends object>(fields: D, { format, read, check, isP
       ? edit.current.written
       : merged(edit.current.fields, edit.current.written, fields);
   if (edit.current) edit.current = { fields, written: document };
+  useLeaveGuard(() => edit.current !== undefined);
   return {
     document,
     format,

@@ -16,13 +16,24 @@ export interface Binding<Value = string> {
 }
 
 /** Returns functions that connect controls to the members of a form: `tick` for checkboxes, and `bind` for all others. */
-export function bindingsOf<Form>(form: Form, onForm: (form: Form) => void) {
+function bindingsWith<Form>(form: Form, set: (changes: Partial<Form>) => void) {
   const bind = <Key extends keyof Form>(key: Key): Binding<Form[Key]> => ({
     value: form[key],
-    onValue: (value) => onForm({ ...form, [key]: value }),
+    onValue: (value) => set({ [key]: value } as unknown as Partial<Form>),
   });
   const tick = <Key extends keyof Form>(key: Key) => ({ checked: form[key], onValue: bind(key).onValue });
   return { bind, tick };
+}
+
+/** Returns the bindings of a group of fields whose values its parent holds. */
+export const bindingsOf = <Form,>(form: Form, onForm: (form: Form) => void) =>
+  bindingsWith(form, (changes) => onForm({ ...form, ...changes }));
+
+/** Holds the values of a form, and returns their bindings. `set` changes some of the values. */
+export function useForm<Form extends object>(initial: Form) {
+  const [form, setForm] = useState(initial);
+  const set = (changes: Partial<Form>) => setForm((before) => ({ ...before, ...changes }));
+  return { form, set, ...bindingsWith(form, set) };
 }
 
 interface Input extends Field, Binding {

@@ -9,6 +9,7 @@ import type { Resource } from "../api/resource";
 import { t } from "../locales";
 import { DialogButton, type DialogButtonProps } from "./dialog";
 import { cliIn, terraformDestroy } from "./commands";
+import { dialog } from "./opening";
 
 interface ResourceLinkProps {
   view: { metadata: Pick<Resource["metadata"], "name" | "ref"> };
@@ -24,7 +25,7 @@ export function ResourceLink({ view: { metadata }, children }: ResourceLinkProps
 export const deletionBlocker = (view: Resource<unknown, unknown>) =>
   view.metadata.deletedAt ? t.errors.deleting : isProtected(view) ? t.errors.isProtected : managedReason(view);
 
-interface DeleteButton extends Partial<Pick<DialogButtonProps, "blocked" | "title" | "typed" | "onDone">> {
+interface DeleteProps extends Partial<Pick<DialogButtonProps, "blocked" | "title" | "typed" | "onDone">> {
   view: Resource<unknown, unknown>;
   /** The kind as the CLI names it, if that differs from the API. */
   kind?: string;
@@ -34,7 +35,7 @@ interface DeleteButton extends Partial<Pick<DialogButtonProps, "blocked" | "titl
   hint: string;
 }
 
-export function DeleteButton({ view, kind = view.metadata.kind, blocked, isProminent, hint, ...props }: DeleteButton) {
+export const DeleteButton = dialog(({ view, kind = view.metadata.kind, blocked, isProminent, hint, ...props }: DeleteProps) => {
   const { name, ref } = view.metadata;
   return (
     <DialogButton
@@ -55,4 +56,4 @@ export function DeleteButton({ view, kind = view.metadata.kind, blocked, isPromi
       <p>{hint}</p>
     </DialogButton>
   );
-}
+});

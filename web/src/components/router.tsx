@@ -1,7 +1,7 @@
 // The client-side router. Links are plain `<a href>` elements; clicks on them change the URL without a page load.
 
 import type { ComponentType } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { t } from "../locales";
 
 export type Params = Record<string, string>;
@@ -12,7 +12,32 @@ export type Route = readonly [path: string, load: () => Promise<Page>];
 
 const CHANGED = "rempart:moved";
 
+/** The checks of the forms on the page. Each returns whether leaving would lose text. */
+const guards = new Set<() => boolean>();
+const hasUnsavedWork = () => [...guards].some((guard) => guard());
+const mayLeave = () => !hasUnsavedWork() || confirm(t.leaveUnsaved);
+
+addEventListener("beforeunload", (event) => hasUnsavedWork() && event.preventDefault());
+
+/** Asks before the user leaves the page while `isUnsaved` returns true. */
+export function useLeaveGuard(isUnsaved: () => boolean): void {
+  useLayoutEffect(() => {
+    guards.add(isUnsaved);
+    return () => void guards.delete(isUnsaved);
+  });
+}
+
+/** The address of the page that is shown. The browser's own has already changed when it reports a step through the history. */
+let shownAddress = location.href;
+
+addEventListener("popstate", () => {
+  const isSamePage = location.href.split("#")[0] === shownAddress.split("#")[0];
+  if (isSamePage || mayLeave()) dispatchEvent(new Event(CHANGED));
+  else history.pushState(null, "", shownAddress);
+});
+
 export function navigate(address: string, { replace = false } = {}): void {
+  if (!mayLeave()) return;
   history[replace ? "replaceState" : "pushState"](null, "", address);
   dispatchEvent(new Event(CHANGED));
 }
@@ -42,15 +67,14 @@ export function useUrl(): URL {
       event.preventDefault();
       navigate(link.href);
     };
-    addEventListener("popstate", moved);
     addEventListener(CHANGED, moved);
     document.addEventListener("click", clicked);
     return () => {
-      removeEventListener("popstate", moved);
       removeEventListener(CHANGED, moved);
       document.removeEventListener("click", clicked);
     };
   }, []);
+  shownAddress = address.href;
   return address;
 }
 

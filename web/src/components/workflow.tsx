@@ -1,10 +1,11 @@
 // A dialog that shows a workflow's dry run, and carries out exactly that plan.
 
 import type { ComponentChildren } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useContext, useEffect, useState } from "preact/hooks";
 import type { Request } from "../api/call";
-import { deletePermission, type RequiredPermission } from "../api/dry-run";
+import { deletePermission } from "../api/dry-run";
 import { metadataOf } from "../api/path";
+import { Dormant } from "../api/poll";
 import type { Plan, PlannedChange, Resource } from "../api/resource";
 import { useTick } from "../api/tick";
 import { isPlanChanged, planWorkflow, runWorkflow, workflowRequest } from "../api/workflow";
@@ -14,6 +15,7 @@ import { ErrorNotice } from "./button";
 import { cliIn, type Snippets } from "./commands";
 import { DialogButton, errorMessage, type DialogButtonProps } from "./dialog";
 import { money } from "./format";
+import { dialog } from "./opening";
 import { deletionBlocker } from "./resource";
 import { Warnings } from "./warnings";
 
@@ -74,29 +76,26 @@ export const ChangeList = ({ plan }: Pick<Preview, "plan">) => (
   </ul>
 );
 
-export type WorkflowButtonProps = Omit<DialogButtonProps, "task" | "snippets" | "requires" | "onClosed"> & {
+export type WorkflowButtonProps = Omit<DialogButtonProps, "task" | "snippets"> & {
   /** The workflow's request, or `undefined` while the form is incomplete. */
   request: Request | undefined;
   /** The request for the snippets, if `request` has values that must not be shown. */
   shownRequest?: Request;
-  /** The permission for the main change. The dry run checks all the others. */
-  requires: RequiredPermission;
   /** Returns the equivalent CLI command and Terraform code. */
   equivalents: (plan: Plan | undefined) => Omit<Snippets, "requests">;
   /** Renders the plan instead of a plain list. */
   renderPlan?: (preview: Preview) => ComponentChildren;
 };
 
-export function WorkflowButton({
+export const WorkflowButton = dialog(({
   request,
   shownRequest,
   equivalents,
   renderPlan = ChangeList,
   children,
   ...props
-}: WorkflowButtonProps) {
-  const [isOpen, setOpen] = useState(false);
-  const { reload, ...preview } = usePreview(isOpen ? request : undefined);
+}: WorkflowButtonProps) => {
+  const { reload, ...preview } = usePreview(useContext(Dormant) ? undefined : request);
   const { plan, problem, isLoading } = preview;
   const task = () =>
     runWorkflow(request!, plan).catch((error: unknown) => {
@@ -110,8 +109,6 @@ export function WorkflowButton({
       disabledReason={props.disabledReason ?? (isLoading ? t.loading : problem)}
       snippets={request && { ...equivalents(plan), requests: [shownRequest ?? request] }}
       task={task}
-      onOpen={() => (props.onOpen?.(), setOpen(true))}
-      onClosed={() => setOpen(false)}
     >
       {children}
       {renderPlan(preview)}
@@ -124,7 +121,7 @@ export function WorkflowButton({
       <ErrorNotice>{problem}</ErrorNotice>
     </DialogButton>
   );
-}
+});
 
 interface DeleteProps extends Partial<WorkflowButtonProps> {
   view: Resource<unknown, unknown>;
@@ -133,7 +130,7 @@ interface DeleteProps extends Partial<WorkflowButtonProps> {
 }
 
 /** Deletes a resource together with the parts that it owns. */
-export function DeleteWithParts({ view, words = ["delete", view.metadata.kind], ...props }: DeleteProps) {
+export const DeleteWithParts = dialog(({ view, words = ["delete", view.metadata.kind], ...props }: DeleteProps) => {
   const { name, ref } = view.metadata;
   return (
     <WorkflowButton
@@ -143,9 +140,10 @@ export function DeleteWithParts({ view, words = ["delete", view.metadata.kind], 
       blocked={deletionBlocker(view)}
       title={t.deleteTitle(name)}
       requires={deletePermission(ref)}
+      findsConflicts
       request={workflowRequest(ref, "delete", {})}
       equivalents={() => ({ rempart: cliIn(metadataOf(ref), ...words, name) })}
       {...props}
     />
   );
-}
+});

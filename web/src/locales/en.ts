@@ -97,6 +97,8 @@ export const en = {
   countOfTotal: (some: string, all: string) => `${some} of ${all}`,
   andMore: (count: string) => `And ${count} more.`,
   editConflict: "This resource has changed since you opened it:",
+  nothingChanged: "Nothing has been changed.",
+  leaveUnsaved: "Leave this page, and lose what you have not saved?",
   discardChanges: "Discard my changes",
   overwrite: "Overwrite with my version",
 

@@ -102,6 +102,8 @@ export const fr: typeof en = {
   countOfTotal: (some, all) => `${some} sur ${all}`,
   andMore: (count) => `Et ${count} de plus.`,
   editConflict: "Cette ressource a été modifiée depuis son ouverture :",
+  nothingChanged: "Aucune modification à enregistrer.",
+  leaveUnsaved: "Quitter cette page et perdre ce qui n’a pas été enregistré ?",
   discardChanges: "Abandonner mes modifications",
   overwrite: "Remplacer par ma version",
 

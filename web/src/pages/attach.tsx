@@ -1,15 +1,16 @@
 // Attaches and detaches volumes by a read-modify-write of the instance's volume list.
 
 import { useState } from "preact/hooks";
-import { create, find, remove } from "../api/call";
+import { create, find, orRemove } from "../api/call";
 import { change, withSpec } from "../api/change";
 import { apiPath, collection, metadataOf, nameOf, resolve, type Scope } from "../api/path";
 import { useLoaded } from "../api/poll";
 import type { Body, Instance, InstanceSpec, Volume, ResourceWrite } from "../api/resource";
 import { ChangeButton } from "../components/action-buttons";
-import { DialogButton } from "../components/dialog";
+import { DialogButton, type Attempt } from "../components/dialog";
 import { cliIn, createSnippets, terraform, type Snippets } from "../components/commands";
 import { useNewResource } from "../components/create-button";
+import { dialog } from "../components/opening";
 import { ResourcePicker } from "../components/resource-picker";
 import { t } from "../locales/tenant";
 
@@ -33,16 +34,10 @@ function attachSnippets(view: Instance, volume: string, edit: (volumes: Attached
 const attach = (instance: string, volume: string) =>
   change<Instance>(instance, (view) => withVolumes(view, (volumes) => [...volumes, { deviceRef: { resource: volume } }]));
 
-/** Creates a volume and attaches it to `instance`, if given. Deletes the volume again if attaching fails. */
-async function createVolume({ ref, body }: ResourceWrite, instance: string): Promise<void> {
+/** Creates a volume and attaches it to `instance`, if given. */
+async function createVolume({ ref, body }: ResourceWrite, instance: string, signal: AbortSignal): Promise<void> {
   await create(ref, body);
-  if (!instance) return;
-  try {
-    await attach(instance, ref);
-  } catch (error) {
-    await remove(ref);
-    throw error;
-  }
+  if (instance) await orRemove(ref, signal, () => attach(instance, ref));
 }
 
 /** Returns the dialog props for creating a volume and optionally attaching it. `createCommand` is the equivalent CLI command. */
@@ -64,21 +59,22 @@ export function useNewVolume(
     all.requests = [...all.requests, ...attached.requests];
     all.terraform = createSnippets(volume, { ref: instance, body: withVolumes(found, more) }).terraform;
   }
-  return { draft, snippets: all, task: () => createVolume(volume, instance) };
+  return { draft, snippets: all, task: ({ signal }: Attempt) => createVolume(volume, instance, signal) };
 }
 
 const isFree = (volume: Volume) => !volume.status?.attachedTo && !volume.metadata.deletedAt;
 
-export function Attach({ view }: { view: Instance }) {
+export const Attach = dialog(({ view }: { view: Instance }) => {
   const [chosen, choose] = useState("");
   const volumes = collection("block-storages", scopeOf(view));
   const ref = `${volumes}/${chosen}`;
   return (
     <DialogButton
+      view={view}
       label={t.attach}
       title={t.attachTitle(view.metadata.name)}
-      blocked={view.metadata.deletedAt ? t.errors.deleting : false}
       snippets={attachSnippets(view, chosen || "data", (before) => [...before, { deviceRef: { resource: ref } }])}
+      findsConflicts
       task={() => attach(view.metadata.ref, ref)}
     >
       <ResourcePicker<Volume>
@@ -93,7 +89,7 @@ export function Attach({ view }: { view: Instance }) {
       />
     </DialogButton>
   );
-}
+});
 
 export function Detach({ view, volume }: { view: Instance; volume: string }) {
   const others = (volumes: Attached) =>

@@ -11,6 +11,7 @@ import { asTarget, asText } from "../components/draft";
 import { NameField, NumberField, Select } from "../components/field";
 import { gigabytes, mebibytes } from "../components/format";
 import { Listing, type Column } from "../components/listing";
+import { dialog } from "../components/opening";
 import { ResourcePicker } from "../components/resource-picker";
 import { DeleteButton } from "../components/resource";
 import type { Params } from "../components/router";
@@ -71,12 +72,12 @@ export function Backups({ params }: { params: Params }) {
 }
 
 /** Backs up the volume or instance `of`, or lets the user select one. An instance backup includes all its volumes. */
-export function TakeBackup({ scope, of, blocked }: { scope: Scope; of?: Volume | Instance; blocked?: string | false }) {
+export const TakeBackup = dialog(({ scope, of, blocked }: { scope: Scope; of?: Volume | Instance; blocked?: string | false }) => {
   const [source, setSource] = useState(of?.metadata.name ?? "");
   const [kind, setKind] = useState(of?.metadata.kind ?? "block-storage");
   const [quiesce, setQuiesce] = useState(false);
   const [bucket, setBucket] = useState("");
-  const [now, setNow] = useState(timestampSuffix);
+  const [now] = useState(timestampSuffix);
   const [typed, setName] = useState<string>();
   const name = typed ?? (source && `${source.slice(0, 100)}-${now}`);
   const ref = `${collection("backups", scope)}/${name || "monday"}`;
@@ -95,7 +96,6 @@ export function TakeBackup({ scope, of, blocked }: { scope: Scope; of?: Volume |
       blocked={of?.metadata.deletedAt ? t.errors.deleting : blocked}
       title={of ? t.backupOf(source) : t.createBackup}
       confirm={t.backUp}
-      onOpen={() => (setNow(timestampSuffix()), setName(undefined))}
       resource={{ ref, body }}
       read={(name, spec) => {
         setName(name);
@@ -141,9 +141,9 @@ export function TakeBackup({ scope, of, blocked }: { scope: Scope; of?: Volume |
       <Quiesce checked={quiesce} onValue={setQuiesce} />
     </CreateButton>
   );
-}
+});
 
-function Restore({ view, volumeBackup }: { view: Backup; volumeBackup: BackedUpVolume }) {
+const Restore = dialog(({ view, volumeBackup }: { view: Backup; volumeBackup: BackedUpVolume }) => {
   const { name, tenant = "", workspace = "" } = view.metadata;
   const scope = { tenant, workspace };
   const minimumGB = volumeBackup.sizeGB;
@@ -186,4 +186,4 @@ function Restore({ view, volumeBackup }: { view: Backup; volumeBackup: BackedUpV
       <VolumeCost tenant={tenant} sku={nameOf(body.spec.skuRef.resource)} sizeGB={Number(size)} />
     </DialogButton>
   );
-}
+});

@@ -5,13 +5,14 @@ import { withSpec } from "../api/change";
 import { collection, metadataOf, type Scope } from "../api/path";
 import type { Notification, NotificationChannel, Topic } from "../api/resource";
 import { workflowRequest } from "../api/workflow";
-import { ChangeButton, RequestButton } from "../components/action-buttons";
+import { EditButton, RequestButton } from "../components/action-buttons";
 import { command, flag } from "../components/commands";
 import { CreateButton } from "../components/create-button";
 import { asText } from "../components/draft";
-import { Checkbox, LiteralField, NameField, Select, bindingsOf, type Binding } from "../components/field";
+import { Checkbox, LiteralField, NameField, Select, useForm, type Binding } from "../components/field";
 import { dateTime } from "../components/format";
 import { Table } from "../components/listing";
+import { dialog } from "../components/opening";
 import { Section } from "../components/section";
 import { Badge } from "../components/state";
 import { Chips, CopyRow, RelativeTime } from "../components/values";
@@ -47,10 +48,9 @@ function TopicFields({ value, onValue }: Binding<Topic[]>) {
   );
 }
 
-export function CreateChannel({ scope: { tenant } }: { scope: Scope }) {
-  const [form, setForm] = useState(BLANK);
+export const CreateChannel = dialog(({ scope: { tenant } }: { scope: Scope }) => {
+  const { form, set, bind } = useForm({ ...BLANK, signingSecret: newSecret() });
   const [topics, setTopics] = useState(TOPICS);
-  const { bind } = bindingsOf(form, setForm);
   const [name, isEmail, chosen] = [form.name || "alerts", form.type === "email", specTopics(topics)];
   const [email, url] = [form.email.trim(), form.url.trim()];
   const spec = { ...(isEmail ? { email } : { url, signingSecret: form.signingSecret }), ...(chosen && { topics: chosen }), language: form.language };
@@ -62,12 +62,11 @@ export function CreateChannel({ scope: { tenant } }: { scope: Scope }) {
       resource={{ ref: `${collection("notification-channels", { tenant })}/${name}`, body: { spec } }}
       read={(name, { email, url, signingSecret, topics, language = "en" }) => {
         const texts = { email: asText(email), url: asText(url), language: asText(language) };
-        setForm({ name, type: url === undefined ? "email" : "url", signingSecret: asText(signingSecret) || form.signingSecret, ...texts });
+        set({ name, type: url === undefined ? "email" : "url", signingSecret: asText(signingSecret) || form.signingSecret, ...texts });
         setTopics(Array.isArray(topics) ? TOPICS.filter((topic) => topics.includes(topic)) : TOPICS);
       }}
       rempart={command("rempart", "channel", "create", name, "-t", tenant, ...flags)}
       disabledReason={topics.length ? undefined : t.noTopic}
-      onOpen={() => (setForm({ ...BLANK, signingSecret: newSecret() }), setTopics(TOPICS))}
     >
       <NameField {...bind("name")} placeholder="alerts" />
       <Select {...bind("type")} label={t.channelType} options={Object.entries(t.channelTypes)} />
@@ -80,30 +79,27 @@ export function CreateChannel({ scope: { tenant } }: { scope: Scope }) {
       <TopicFields value={topics} onValue={setTopics} />
     </CreateButton>
   );
-}
+});
 
-function EditChannel({ view }: { view: NotificationChannel }) {
+const EditChannel = dialog(({ view }: { view: NotificationChannel }) => {
   const stored = { url: view.spec.url ?? "", language: (view.spec.language ?? "en") as string };
-  const [form, setForm] = useState(stored);
-  const [topics, setTopics] = useState(TOPICS);
-  const { bind } = bindingsOf(form, setForm);
+  const { form, bind } = useForm(stored);
+  const [topics, setTopics] = useState(view.spec.topics ?? TOPICS);
   const changes: Record<string, unknown> = { ...(stored.url && { url: form.url.trim() }), language: form.language, topics: specTopics(topics) };
   return (
-    <ChangeButton
+    <EditButton
       view={view}
       label={t.edit}
       title={t.labelled(t.edit, view.metadata.name)}
-      confirm={t.save}
       disabledReason={topics.length ? undefined : t.noTopic}
-      onOpen={() => (setForm(stored), setTopics(view.spec.topics ?? TOPICS))}
       edit={(latest) => withSpec(latest, changes)}
     >
       {stored.url && <LiteralField {...bind("url")} label={t.headings.URL} required />}
       <Select {...bind("language")} label={t.messageLanguage} options={LANGUAGES} />
       <TopicFields value={topics} onValue={setTopics} />
-    </ChangeButton>
+    </EditButton>
   );
-}
+});
 
 function History({ notifications }: { notifications: Notification[] }) {
   const names = ({ resources, resourceCount }: Notification) => [
@@ -136,23 +132,26 @@ function History({ notifications }: { notifications: Notification[] }) {
   );
 }
 
+const EnterCode = dialog(({ view: { metadata } }: { view: NotificationChannel }) => {
+  const [code, setCode] = useState("");
+  return (
+    <RequestButton
+      label={t.enterCode}
+      kind="main"
+      request={workflowRequest(metadata.ref, "confirm-address", { code })}
+      rempart={command("rempart", "channel", "confirm", metadata.name, code || "CODE", "-t", metadata.tenant)}
+    >
+      <LiteralField label={t.confirmationCode} value={code} onValue={setCode} required />
+    </RequestButton>
+  );
+});
+
 export function ChannelPanels({ view, scope: { tenant } }: { view: NotificationChannel; scope: Scope }) {
   const { metadata: { name, ref }, spec, status } = view;
-  const [code, setCode] = useState("");
   return (
     <>
       <div class="row">
-        {!status.confirmed && (
-          <RequestButton
-            label={t.enterCode}
-            kind="main"
-            request={workflowRequest(ref, "confirm-address", { code })}
-            rempart={command("rempart", "channel", "confirm", name, code || "CODE", "-t", tenant)}
-            onOpen={() => setCode("")}
-          >
-            <LiteralField label={t.confirmationCode} value={code} onValue={setCode} required />
-          </RequestButton>
-        )}
+        {!status.confirmed && <EnterCode view={view} />}
         <RequestButton
           label={status.confirmed ? t.sendTest : t.resendCode}
           request={workflowRequest(ref, "send-test", {})}

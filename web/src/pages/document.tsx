@@ -2,8 +2,8 @@
 // before overwriting them.
 
 import "./routes"; // Keeps the first page in one chunk.
-import { useEffect, useState } from "preact/hooks";
-import { Problem, create, createRequest, get, put } from "../api/call";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { Problem, create, createRequest, get, put, type Request } from "../api/call";
 import { checkFields } from "../api/dry-run";
 import { apiPath, nameOf } from "../api/path";
 import type { Resource, Status } from "../api/resource";
@@ -13,16 +13,15 @@ import { Button, ErrorNotice } from "../components/button";
 import { Commands, CopyButton, CodeDisclosure, createSnippets, writeSnippets, type Snippets } from "../components/commands";
 import { Editor, type LineMark } from "../components/editor";
 import { DeleteButton } from "../components/resource";
-import { useUrl } from "../components/router";
+import { useLeaveGuard, useUrl } from "../components/router";
 import { Heading } from "../components/section";
 import { Explanation } from "../components/state";
 import { Warnings, useWriteWarnings } from "../components/warnings";
 import { t } from "../locales";
 import { bodyOf, differences, type Difference } from "../api/change";
+import { ConflictNotice } from "../components/conflict";
 import { LineError, blankYaml, fromYaml, toYaml, fullYaml, type ParsedManifest } from "../components/yaml";
-import { RetentionDialog, planRetentionChange, type RetentionChange } from "./retention";
-
-const written = (value: unknown) => (value === undefined ? "–" : JSON.stringify(value));
+import { RetentionDialog, planRetentionChange } from "./retention";
 
 export function Document() {
   const query = useUrl().searchParams;
@@ -33,17 +32,21 @@ export function Document() {
   const [changed, setChanged] = useState<{ now: Resource; by: Difference[] }>();
   const [missing, setMissing] = useState<string>();
   const [marks, setMarks] = useState<LineMark[]>([]);
-  const [unconfirmed, setUnconfirmed] = useState<RetentionChange>();
+  const [unconfirmed, setUnconfirmed] = useState<Request>();
   const { busy, problem, run } = useTask();
   const { warnings, mayWrite } = useWriteWarnings(text);
+  /** The text that was loaded or last saved. */
+  const saved = useRef<string | undefined>(undefined);
+  useLeaveGuard(() => text !== saved.current);
   const show = (view: Resource) => {
+    saved.current = toYaml(view);
     setCurrent(view);
-    setText(toYaml(view));
+    setText(saved.current);
     setChanged(undefined);
   };
   useEffect(() => {
     void get<Resource>(apiPath(ref)).then(show, (error: unknown) => {
-      if (isNew && error instanceof Problem && error.status === 404) setText(blankYaml(nameOf(ref)));
+      if (isNew && error instanceof Problem && error.status === 404) setText((saved.current = blankYaml(nameOf(ref))));
       else setMissing(errorMessage(error));
     });
   }, [ref]);
@@ -55,8 +58,8 @@ export function Document() {
       await checkFields([{ ref, body: written.body }]);
       if (!(await mayWrite({ ref, body: written.body }))) return;
       if (current?.metadata.kind === "backup-schedule") {
-        const change = await planRetentionChange({ ref, body: written.body }, version);
-        if (change) return setUnconfirmed(change);
+        const request = await planRetentionChange({ ref, body: written.body }, version);
+        if (request) return setUnconfirmed(request);
       }
       if (current) {
         show(await put(ref, written.body, version));
@@ -82,9 +85,9 @@ export function Document() {
     event.preventDefault();
     void run(() => write(current?.metadata.resourceVersion));
   };
-  const closeConfirmation = (saved: boolean) => {
+  const closeConfirmation = (isSaved: boolean) => {
     setUnconfirmed(undefined);
-    if (saved) void run(async () => show(await get<Resource>(apiPath(ref))));
+    if (isSaved) void run(async () => show(await get<Resource>(apiPath(ref))));
   };
   const snippets = text === undefined ? undefined : saveSnippets(ref, text, current);
   return (
@@ -102,22 +105,14 @@ export function Document() {
           <Warnings warnings={warnings} />
           <ErrorNotice>{problem}</ErrorNotice>
           {changed && (
-            <div class="notice busy" role="alert">
-              <p>{t.editConflict}</p>
-              <ul>
-                {changed.by.map(([path, was, is]) => (
-                  <li key={path}>
-                    <code>{path}</code>: <del>{written(was)}</del> <ins>{written(is)}</ins>
-                  </li>
-                ))}
-              </ul>
+            <ConflictNotice changes={changed.by}>
               <div class="row">
                 <Button onClick={() => show(changed.now)}>{t.discardChanges}</Button>
                 <Button kind="danger" onClick={() => void run(() => write(changed.now.metadata.resourceVersion))}>
                   {t.overwrite}
                 </Button>
               </div>
-            </div>
+            </ConflictNotice>
           )}
           <div class="row">
             <Button type="submit" kind="main" busy={busy} requires={{ method: "PUT", path: apiPath(ref) }}>
@@ -128,7 +123,7 @@ export function Document() {
                 <DeleteButton
                   view={current}
                   typed={current.metadata.name}
-                  onDone={() => history.back()}
+                  onDone={() => ((saved.current = text), history.back())}
                   hint={t.deleteResourceHint}
                 />
               </span>
@@ -137,7 +132,7 @@ export function Document() {
           {snippets && <Commands snippets={snippets} />}
         </form>
       )}
-      {unconfirmed && <RetentionDialog change={unconfirmed} onClose={closeConfirmation} />}
+      {unconfirmed && <RetentionDialog resource={ref} request={unconfirmed} onClose={closeConfirmation} />}
       {current && <CodeDisclosure summary={t.fullResource} text={fullYaml(current)} />}
     </>
   );

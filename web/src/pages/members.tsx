@@ -6,13 +6,14 @@ import { usePolled } from "../api/poll";
 import type { Role, RoleAssignment, ServiceAccount, Tenant, TenantMemberList } from "../api/resource";
 import { useResource, useWatch } from "../api/watch";
 import { ErrorNotice } from "../components/button";
+import { NameSelect } from "../components/choices";
 import { actionsColumn, deleteColumn, nameColumn } from "../components/columns";
 import { CreateButton } from "../components/create-button";
 import { errorMessage } from "../components/dialog";
 import { asList, asText } from "../components/draft";
-import { Select } from "../components/field";
 import { formatList } from "../components/format";
 import { ResourceTable } from "../components/listing";
+import { dialog } from "../components/opening";
 import type { Params } from "../components/router";
 import { DeleteButton, ResourceLink } from "../components/resource";
 import { Section } from "../components/section";
@@ -29,29 +30,25 @@ export function Members({ params }: { params: Params }) {
   const { now: members, error } = usePolled<TenantMemberList>(membersPath(tenant), 5000);
   const people = members?.items ?? [];
   const labelOf = (subject: string) => people.find((person) => person.subject === subject)?.displayName ?? subject;
-  const kinds = ["role-assignments", "service-accounts", "roles", "workspaces"] as const;
+  const kinds = ["role-assignments", "service-accounts", "roles"] as const;
   const { items, current, problem } = useWatch(kinds.map((kind) => collection(kind, { tenant })));
   const of = <R,>(kind: string) => [...items.values()].filter((item) => item.metadata.kind === kind) as unknown as R[];
   const assignments = of<RoleAssignment>("role-assignment");
   const accounts = of<ServiceAccount>("service-account");
-  const roles = of<Role>("role").map((role) => role.metadata.name);
   const own = of<Role>("role").filter((role) => !role.metadata.name.startsWith("seca."));
-  const workspaces = of<Role>("workspace").map((item) => item.metadata.name);
+  const isLoading = (!current && !problem) || (!members && !error);
   return (
     <>
       <h1>{t.nav.members}</h1>
       <ErrorNotice>{problem?.message ?? (error ? errorMessage(error) : undefined)}</ErrorNotice>
-      {members && <People tenant={tenant} list={members} roles={roles} />}
+      {members && <People tenant={tenant} list={members} />}
       {view && !members && Boolean(error) && (
         <Section title={t.owners}>
           <p>{formatList(view.spec.owners)}</p>
           <small>{t.ownersHint}</small>
         </Section>
       )}
-      <Section
-        title={t.roles}
-        action={<AssignRole tenant={tenant} roles={roles} workspaces={workspaces} people={people} existing={assignments} />}
-      >
+      <Section title={t.roles} action={<AssignRole tenant={tenant} people={people} existing={assignments} isLoading={isLoading} />}>
         <ResourceTable
           caption={t.roles}
           rows={assignments}
@@ -108,13 +105,12 @@ export function Members({ params }: { params: Params }) {
 
 interface AssignRoleProps {
   tenant: string;
-  roles: string[];
-  workspaces: string[];
+  isLoading: boolean;
   people: readonly Person[];
   existing: RoleAssignment[];
 }
 
-function AssignRole({ tenant, roles, workspaces, people, existing }: AssignRoleProps) {
+const AssignRole = dialog(({ tenant, isLoading, people, existing }: AssignRoleProps) => {
   const { subjects, setSubjects, field, disabledReason } = useSubjects(t.subject, people);
   const [subject = ""] = subjects;
   const [role, setRole] = useState(DEFAULT_ROLE);
@@ -133,6 +129,7 @@ function AssignRole({ tenant, roles, workspaces, people, existing }: AssignRoleP
     <CreateButton
       label={t.assignRole}
       confirm={t.assignRole}
+      blocked={isLoading && t.loading}
       resource={{ ref, body }}
       read={(_, { subs, roles, scopes }) => {
         setSubjects([asText(asList(subs)[0])]);
@@ -142,8 +139,8 @@ function AssignRole({ tenant, roles, workspaces, people, existing }: AssignRoleP
       disabledReason={existing.some(isSame) ? t.roleAssigned : disabledReason}
     >
       {field}
-      <RoleField roles={roles} value={role} onValue={setRole} />
-      <Select label={t.scope} value={workspace} onValue={setWorkspace} empty={t.wholeTenant} options={workspaces} />
+      <RoleField tenant={tenant} value={role} onValue={setRole} />
+      <NameSelect label={t.scope} collection={collection("workspaces", { tenant })} empty={t.wholeTenant} value={workspace} onValue={setWorkspace} />
     </CreateButton>
   );
-}
+});

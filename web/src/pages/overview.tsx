@@ -18,6 +18,7 @@ import { lastWorkspace } from "../components/frame";
 import { number } from "../components/format";
 import { ResourceTable } from "../components/listing";
 import { Meter } from "../components/meter";
+import { dialog } from "../components/opening";
 import { ResourceLink } from "../components/resource";
 import { navigate, type Params } from "../components/router";
 import { Section } from "../components/section";
@@ -182,7 +183,7 @@ function QuotaUsage({ tenant, changed }: { tenant: string; changed: number }) {
   );
 }
 
-function NewWorkspace({ tenant }: { tenant: string }) {
+const NewWorkspace = dialog(({ tenant }: { tenant: string }) => {
   const [name, setName] = useState("");
   return (
     <CreateButton
@@ -195,4 +196,4 @@ function NewWorkspace({ tenant }: { tenant: string }) {
       <NameField value={name} onValue={setName} hint={t.workspaceHint} />
     </CreateButton>
   );
-}
+});

@@ -11,6 +11,7 @@ import { createdColumn, nameColumn } from "../components/columns";
 import { DialogButton } from "../components/dialog";
 import { Select, NameField } from "../components/field";
 import { Listing, type Column } from "../components/listing";
+import { dialog } from "../components/opening";
 import { navigate, setQuery, useUrl, type Params } from "../components/router";
 import { State } from "../components/state";
 import { t } from "../locales";
@@ -78,7 +79,7 @@ export function Resources({ params }: { params: Params }) {
   );
 }
 
-export function CreateFromYaml({ inside, kind }: { inside: string; kind: string }) {
+export const CreateFromYaml = dialog(({ inside, kind }: { inside: string; kind: string }) => {
   const [name, setName] = useState("");
   return (
     <DialogButton
@@ -92,4 +93,4 @@ export function CreateFromYaml({ inside, kind }: { inside: string; kind: string 
       <NameField value={name} onValue={setName} hint={t.createFromYamlHint} />
     </DialogButton>
   );
-}
+});

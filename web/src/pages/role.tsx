@@ -6,6 +6,7 @@ import { collection } from "../api/path";
 import { CreateButton } from "../components/create-button";
 import { asList, asText } from "../components/draft";
 import { Select, NameField } from "../components/field";
+import { dialog } from "../components/opening";
 import { t } from "../locales/tenant";
 
 const VERBS = {
@@ -38,7 +39,7 @@ function levelOf(area: Area, given: Permission[]): string {
   return level ?? given.map((item) => `${asList(item?.resources).join(", ")}: ${asList(item?.verb).join(", ")}`).join("; ");
 }
 
-export function NewRole({ tenant }: { tenant: string }) {
+export const NewRole = dialog(({ tenant }: { tenant: string }) => {
   const [name, setName] = useState("");
   // Include read access to workspaces, without which the user could not navigate to their resources.
   const [permissions, setPermissions] = useState(() => [
@@ -71,4 +72,4 @@ export function NewRole({ tenant }: { tenant: string }) {
       ))}
     </CreateButton>
   );
-}
+});

@@ -1,15 +1,15 @@
 // Backup schedules: interval, time of day, retention, and the volumes or instances covered.
 
-import { useState } from "preact/hooks";
 import { collection, nameOf, type Scope } from "../api/path";
 import type { BackupSchedule, BackupScheduleSpec } from "../api/resource";
 import { NameChoices } from "../components/choices";
 import { deleteColumn, nameColumn } from "../components/columns";
 import { CreateButton } from "../components/create-button";
 import { asList, asTarget, asText } from "../components/draft";
-import { NameField, NumberField, Select, TextField } from "../components/field";
+import { NameField, NumberField, Select, TextField, useForm } from "../components/field";
 import { dateTime, duration, formatList, number } from "../components/format";
 import { Listing, type Column } from "../components/listing";
+import { dialog } from "../components/opening";
 import { Heading } from "../components/section";
 import { t } from "../locales/tenant";
 import { Bucket, Quiesce, optionsOf } from "./backup-options";
@@ -80,16 +80,26 @@ const COVERAGE = ["everything", "allInstances", "allVolumes", "block-storages", 
 /** The server's default, everything of a kind, or the collection from which the user selects. */
 type Coverage = (typeof COVERAGE)[number];
 
-function NewSchedule({ scope }: { scope: Scope }) {
-  const [name, setName] = useState("");
-  const [hours, setHours] = useState("24");
-  const [at, setAt] = useState("");
-  const [timeZone, setTimeZone] = useState(() => Intl.DateTimeFormat().resolvedOptions().timeZone);
-  const [retention, setRetention] = useState<Retention>({ keep: "14", keepDaily: "", keepWeekly: "", keepMonthly: "" });
-  const [coverage, setCoverage] = useState<Coverage>("everything");
-  const [selected, select] = useState<string[]>([]);
-  const [quiesce, setQuiesce] = useState(false);
-  const [bucket, setBucket] = useState("");
+function formOf(name: string, spec: Record<string, unknown>, timeZone: string) {
+  const [instances, volumes] = [asList(spec.instanceRefs), asList(spec.blockStorageRefs)];
+  let coverage: Coverage = instances.length ? "instances" : volumes.length ? "block-storages" : "everything";
+  if (!spec.allInstances !== !spec.allVolumes) coverage = spec.allInstances ? "allInstances" : "allVolumes";
+  return {
+    name,
+    hours: asText(spec.everyHours) || "24",
+    at: asText(spec.at),
+    timeZone: asText(spec.timeZone) || (spec.at ? "UTC" : timeZone),
+    retention: Object.fromEntries(RETENTION.map((rule) => [rule, asText(spec[rule])])) as Retention,
+    coverage,
+    selected: (instances.length ? instances : volumes).map(asTarget),
+    quiesce: spec.quiesce === true,
+    bucket: asTarget(spec.bucketRef),
+  };
+}
+
+const NewSchedule = dialog(({ scope }: { scope: Scope }) => {
+  const { form, set, bind, tick } = useForm(formOf("", { keep: 14 }, Intl.DateTimeFormat().resolvedOptions().timeZone));
+  const { name, hours, at, timeZone, retention, coverage, selected, quiesce, bucket } = form;
   const ref = `${collection("backup-schedules", scope)}/${name || "nightly"}`;
   const selectsFrom = coverage === "instances" || coverage === "block-storages" ? coverage : undefined;
   const references = selected.map((item) => ({ resource: `${coverage}/${item}` }));
@@ -112,52 +122,29 @@ function NewSchedule({ scope }: { scope: Scope }) {
       label={t.createSchedule}
       disabledReason={selectsFrom && !selected.length ? t.emptySelection[selectsFrom] : undefined}
       resource={{ ref, body: { spec } }}
-      read={(name, spec) => {
-        const [instances, volumes] = [asList(spec.instanceRefs), asList(spec.blockStorageRefs)];
-        setName(name);
-        setHours(asText(spec.everyHours) || "24");
-        setAt(asText(spec.at));
-        setTimeZone(asText(spec.timeZone) || (spec.at ? "UTC" : timeZone));
-        setRetention(Object.fromEntries(RETENTION.map((rule) => [rule, asText(spec[rule])])) as Retention);
-        if (!spec.allInstances !== !spec.allVolumes) setCoverage(spec.allInstances ? "allInstances" : "allVolumes");
-        else setCoverage(instances.length ? "instances" : volumes.length ? "block-storages" : "everything");
-        select((instances.length ? instances : volumes).map(asTarget));
-        setQuiesce(spec.quiesce === true);
-        setBucket(asTarget(spec.bucketRef));
-      }}
+      read={(name, spec) => set(formOf(name, spec, timeZone))}
     >
-      <NameField value={name} onValue={setName} placeholder="nightly" />
+      <NameField {...bind("name")} placeholder="nightly" />
       <Select
         label={t.source}
         value={coverage}
-        onValue={(value) => (setCoverage(value as Coverage), select([]))}
+        onValue={(value) => set({ coverage: value as Coverage, selected: [] })}
         options={COVERAGE.map((item) => [item, t.coverage[item]])}
         hint={t.coverageHint}
       />
       {selectsFrom && (
-        <NameChoices
-          label={t.coverage[selectsFrom]}
-          collection={collection(selectsFrom, scope)}
-          value={selected}
-          onValue={select}
-        />
+        <NameChoices label={t.coverage[selectsFrom]} collection={collection(selectsFrom, scope)} {...bind("selected")} />
       )}
       <div class="columns">
         <Select
           label={t.interval}
-          value={hours}
-          onValue={setHours}
+          {...bind("hours")}
           options={[...new Set([...USUAL, Number(hours) || 24])].map((item) => [String(item), duration(item)])}
         />
-        <TextField label={t.timeOfDay} type="time" value={at} onValue={setAt} hint={t.timeOfDayHint} />
+        <TextField label={t.timeOfDay} type="time" {...bind("at")} hint={t.timeOfDayHint} />
       </div>
       {usesCalendar && (
-        <Select
-          label={t.timeZone}
-          value={timeZone}
-          onValue={setTimeZone}
-          options={[...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])]}
-        />
+        <Select label={t.timeZone} {...bind("timeZone")} options={[...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])]} />
       )}
       <fieldset class="columns">
         <legend>{t.backupsToKeep}</legend>
@@ -169,13 +156,13 @@ function NewSchedule({ scope }: { scope: Scope }) {
             max={1000}
             required={rule === "keep"}
             value={retention[rule]}
-            onValue={(count) => setRetention({ ...retention, [rule]: count })}
+            onValue={(count) => set({ retention: { ...retention, [rule]: count } })}
           />
         ))}
       </fieldset>
       <small>{t.backupsToKeepHint}</small>
-      <Bucket scope={scope} value={bucket} onValue={setBucket} />
-      <Quiesce checked={quiesce} onValue={setQuiesce} />
+      <Bucket scope={scope} {...bind("bucket")} />
+      <Quiesce {...tick("quiesce")} />
     </CreateButton>
   );
-}
+});

@@ -10,6 +10,7 @@ import { DialogButton } from "../components/dialog";
 import { createSnippets, writeSnippets } from "../components/commands";
 import { NameField } from "../components/field";
 import { download } from "../components/download";
+import { dialog } from "../components/opening";
 import { t } from "../locales/tenant";
 
 async function makeKey(): Promise<{ x: string; pem: string }> {
@@ -32,7 +33,7 @@ async function issue(file: string, write: (x: string) => Promise<void>): Promise
   download(`${file}.pem`, pem, "application/x-pem-file");
 }
 
-export function NewAccount({ tenant }: { tenant: string }) {
+export const NewAccount = dialog(({ tenant }: { tenant: string }) => {
   const [name, setName] = useState("");
   const ref = `${collection("service-accounts", { tenant })}/${name}`;
   const kid = today();
@@ -47,7 +48,7 @@ export function NewAccount({ tenant }: { tenant: string }) {
       <NameField value={name} onValue={setName} hint={t.serviceAccountHint} />
     </DialogButton>
   );
-}
+});
 
 const keysOf = (view: ServiceAccount) => view.spec.keys ?? [];
 const withKeys = (view: ServiceAccount, keys: AccountKey[]) => withSpec(view, { keys });

@@ -1,12 +1,12 @@
 // Lists, creates, restores and copies snapshots.
 
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { actionRequest, get } from "../api/call";
 import { apiPath, collection, nameOf } from "../api/path";
 import type { Instance, Snapshot, Volume } from "../api/resource";
 import { RequestButton } from "../components/action-buttons";
 import { actionsColumn, nameColumn, stateColumn } from "../components/columns";
-import { errorMessage } from "../components/dialog";
+import { useRequired } from "../components/dialog";
 import { ErrorNotice } from "../components/button";
 import { cliIn, flag } from "../components/commands";
 import { CreateButton } from "../components/create-button";
@@ -15,6 +15,7 @@ import { Select, NameField } from "../components/field";
 import { ago, gigabytes } from "../components/format";
 import { ListFrame } from "../components/list-frame";
 import type { Column } from "../components/listing";
+import { dialog } from "../components/opening";
 import type { Params } from "../components/router";
 import { DeleteButton } from "../components/resource";
 import { t } from "../locales/tenant";
@@ -45,9 +46,9 @@ export function Snapshots({ params }: { params: Params }) {
 export const timestampSuffix = () => new Date().toISOString().slice(0, 16).replace(/[T:]/g, "-");
 
 /** Takes a snapshot of a volume, or of all volumes of an instance at the same point in time. */
-export function TakeSnapshot({ of, blocked }: { of: Volume | Instance; blocked?: string | false }) {
+export const TakeSnapshot = dialog(({ of, blocked }: { of: Volume | Instance; blocked?: string | false }) => {
   const { name: source, tenant = "", workspace, kind, ref: sourceRef, deletedAt } = of.metadata;
-  const [name, setName] = useState("");
+  const [name, setName] = useState(`${source.slice(0, 100)}-${timestampSuffix()}`);
   const [quiesce, setQuiesce] = useState(false);
   const ref = `${collection("snapshots", { tenant, workspace })}/${name}`;
   const isInstance = kind === "instance";
@@ -58,7 +59,6 @@ export function TakeSnapshot({ of, blocked }: { of: Volume | Instance; blocked?:
       kind={isInstance ? undefined : "quiet"}
       blocked={deletedAt ? t.errors.deleting : blocked}
       title={t.snapshotOf(source)}
-      onOpen={() => setName(`${source.slice(0, 100)}-${timestampSuffix()}`)}
       resource={{ ref, body }}
       read={(name, spec) => (setName(name), setQuiesce(spec.quiesce === true))}
       rempart={cliIn(
@@ -75,7 +75,7 @@ export function TakeSnapshot({ of, blocked }: { of: Volume | Instance; blocked?:
       <Quiesce checked={quiesce} onValue={setQuiesce} />
     </CreateButton>
   );
-}
+});
 
 function Restore({ view }: { view: Snapshot }) {
   const { name, ref } = view.metadata;
@@ -95,7 +95,7 @@ function Restore({ view }: { view: Snapshot }) {
   );
 }
 
-function Copy({ view }: { view: Snapshot }) {
+const Copy = dialog(({ view }: { view: Snapshot }) => {
   const { name, tenant = "", workspace } = view.metadata;
   const volumes = (view.status?.volumes ?? []).map(({ resource }) => nameOf(resource));
   const [from, setFrom] = useState(volumes[0] ?? "");
@@ -103,18 +103,7 @@ function Copy({ view }: { view: Snapshot }) {
   const target = `${collection("block-storages", { tenant, workspace })}/${to}`;
   const [sku, setSku] = useState("");
   const original = `${collection("block-storages", { tenant, workspace })}/${from || volumes[0]}`;
-  const [{ source, problem }, setSource] = useState<{ source?: Volume; problem?: string }>({});
-  const [opened, setOpened] = useState(0);
-  useEffect(() => {
-    if (!opened) return;
-    const reading = new AbortController();
-    setSource({});
-    get<Volume>(apiPath(original), reading.signal).then(
-      (source) => setSource({ source }),
-      (error: unknown) => reading.signal.aborted || setSource({ problem: errorMessage(error) }),
-    );
-    return () => reading.abort();
-  }, [original, opened]);
+  const { value: source, problem } = useRequired(() => get<Volume>(apiPath(original)), [original]);
   // The copy inherits the source volume's size, and its storage class unless another is selected.
   const body = {
     extensions: { "rempart.storage/snapshot": `${name}/${from || volumes[0]}` },
@@ -128,7 +117,6 @@ function Copy({ view }: { view: Snapshot }) {
       title={t.createVolumeFrom(name)}
       disabledReason={problem}
       isPending={source?.metadata.ref !== original}
-      onOpen={() => setOpened(opened + 1)}
       resource={{ ref: target, body }}
       read={(name, spec) => (setTo(name), setSku(asTarget(spec.skuRef)))}
       rempart={cliIn(view.metadata, "snapshot", "copy", name, to, volumes.length > 1 && `--volume=${from}`, flag("--sku", sku))}
@@ -140,4 +128,4 @@ function Copy({ view }: { view: Snapshot }) {
       <ErrorNotice>{problem}</ErrorNotice>
     </CreateButton>
   );
-}
+});

@@ -10,6 +10,7 @@ import { asText } from "../components/draft";
 import { NameField, TextArea } from "../components/field";
 import { ListFrame } from "../components/list-frame";
 import type { Column } from "../components/listing";
+import { dialog } from "../components/opening";
 import type { Params } from "../components/router";
 import { t } from "../locales/tenant";
 import { privateKeyError } from "./instances/keys";
@@ -29,7 +30,7 @@ export function SshKeys({ params: { tenant = "" } }: { params: Params }) {
   );
 }
 
-function AddKey({ keys }: { keys: string }) {
+const AddKey = dialog(({ keys }: { keys: string }) => {
   const [name, setName] = useState("");
   const [publicKey, setPublicKey] = useState("");
   return (
@@ -40,7 +41,6 @@ function AddKey({ keys }: { keys: string }) {
       disabledReason={privateKeyError(publicKey)}
       resource={{ ref: `${keys}/${name || "laptop"}`, body: { spec: { publicKey: publicKey.trim() } } }}
       read={(name, spec) => (setName(name), setPublicKey(asText(spec.publicKey)))}
-      onOpen={() => (setName(""), setPublicKey(""))}
     >
       <NameField value={name} onValue={setName} placeholder="laptop" />
       <TextArea
@@ -54,4 +54,4 @@ function AddKey({ keys }: { keys: string }) {
       <ErrorNotice>{privateKeyError(publicKey)}</ErrorNotice>
     </CreateButton>
   );
-}
+});

@@ -10,11 +10,12 @@ import { actionsColumn, nameColumn, stateColumn } from "../components/columns";
 import { DialogButton } from "../components/dialog";
 import { cliIn } from "../components/commands";
 import { asTarget, asText } from "../components/draft";
-import { NameField, NumberField } from "../components/field";
+import { NameField, NumberField, useForm } from "../components/field";
 import { gigabytes } from "../components/format";
 import { ListFrame } from "../components/list-frame";
 import type { Column } from "../components/listing";
 import { RowActions } from "../components/managed";
+import { dialog } from "../components/opening";
 import { ResourcePicker } from "../components/resource-picker";
 import type { Params } from "../components/router";
 import { DeleteButton } from "../components/resource";
@@ -74,34 +75,29 @@ function AttachedInstance({ reference }: { reference: string | undefined }) {
 }
 
 /** Creates a volume. It is attached to `instance` if that is given, and otherwise to the one that the user chooses. */
-export function NewVolume({ tenant, workspace, instance }: { tenant: string; workspace: string; instance?: Instance }) {
-  const [name, setName] = useState("");
-  const [size, setSize] = useState("10");
-  const [sku, setSku] = useState("");
-  const [instanceName, setInstanceName] = useState("");
+export const NewVolume = dialog(({ tenant, workspace, instance }: { tenant: string; workspace: string; instance?: Instance }) => {
+  const { form, set, bind } = useForm({ name: "", size: "10", sku: "", instanceName: "" });
+  const { name, size, sku, instanceName } = form;
   const scope = { tenant, workspace };
   const body = { spec: { sizeGB: Number(size), skuRef: { resource: `skus/${sku}` } } };
   const shown = name || "data";
   const createCommand = cliIn(scope, "create", "volume", shown, "--size-gb", size, "--sku", sku);
   const ref = `${collection("block-storages", scope)}/${shown}`;
   const volume = useNewVolume(createCommand, { ref, body }, instance ?? instanceName, (name, spec) => {
-    setName(name);
-    setSize(asText(spec.sizeGB));
-    setSku(asTarget(spec.skuRef));
+    set({ name, size: asText(spec.sizeGB), sku: asTarget(spec.skuRef) });
   });
   return (
     <DialogButton
       label={t.createVolume}
       kind={instance ? undefined : "main"}
       confirm={instance ? t.createAndAttach : t.create}
-      blocked={Boolean(instance?.metadata.deletedAt) && t.errors.deleting}
-      onDone={() => setName("")}
+      view={instance}
       disabledReason={sku ? undefined : t.loading}
       {...volume}
     >
-      <NameField value={name} onValue={setName} />
-      <NumberField label={t.sizeGB} max={1_000_000} required value={size} onValue={setSize} />
-      <StorageClass tenant={tenant} value={sku} onValue={setSku} />
+      <NameField {...bind("name")} />
+      <NumberField label={t.sizeGB} max={1_000_000} required {...bind("size")} />
+      <StorageClass tenant={tenant} {...bind("sku")} />
       {instance ? (
         <p>{t.attachHint}</p>
       ) : (
@@ -109,17 +105,16 @@ export function NewVolume({ tenant, workspace, instance }: { tenant: string; wor
           label={t.attachedTo}
           collection={collection("instances", scope)}
           placeholder={t.noneSelected}
-          value={instanceName}
-          onValue={setInstanceName}
+          {...bind("instanceName")}
         />
       )}
       <RemainingQuota tenant={tenant} wanted={{ volumes: 1, storageGB: Number(size) }} />
       <VolumeCost tenant={tenant} sku={sku} sizeGB={Number(size)} />
     </DialogButton>
   );
-}
+});
 
-function Extend({ view }: { view: Volume }) {
+const Extend = dialog(({ view }: { view: Volume }) => {
   const now = view.spec.sizeGB;
   const [size, setSize] = useState(String(now * 2));
   const { name, tenant = "", workspace } = view.metadata;
@@ -130,7 +125,6 @@ function Extend({ view }: { view: Volume }) {
       label={t.extend}
       kind="quiet"
       title={t.extendTitle(name)}
-      blocked={view.metadata.deletedAt ? t.errors.deleting : false}
       disabledReason={Number(size) > now ? undefined : t.mustBeLarger}
       edit={grown}
       rempart={cliIn({ tenant, workspace }, "grow", name, size)}
@@ -141,7 +135,7 @@ function Extend({ view }: { view: Volume }) {
       <VolumeCost tenant={tenant} sku={nameOf(view.spec.skuRef.resource)} sizeGB={Number(size)} />
     </ChangeButton>
   );
-}
+});
 
 function Delete({ view }: { view: Volume }) {
   const { name, tenant = "", workspace } = view.metadata;

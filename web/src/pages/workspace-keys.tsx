@@ -1,6 +1,5 @@
 // The form of a workspace key, and the actions on its derived pages.
 
-import { useState } from "preact/hooks";
 import { create } from "../api/call";
 import { deletePermission } from "../api/dry-run";
 import { collection, type Scope } from "../api/path";
@@ -10,7 +9,8 @@ import { RequestButton } from "../components/action-buttons";
 import { useNames } from "../components/choices";
 import { command, createSnippets, flag } from "../components/commands";
 import { DialogButton } from "../components/dialog";
-import { LiteralField, NameField, Select, TextArea, TextField, bindingsOf } from "../components/field";
+import { LiteralField, NameField, Select, TextArea, TextField, useForm } from "../components/field";
+import { dialog } from "../components/opening";
 import { WorkflowButton } from "../components/workflow";
 import { withCommonText } from "../locales";
 import { en, fr } from "../locales/workspace-keys";
@@ -23,9 +23,8 @@ export const KEY_CELLS = {
   SERVICE: ({ spec }: WorkspaceKey) => spec.address ?? t.services.operator,
 };
 
-export function CreateWorkspaceKey({ scope: { tenant } }: { scope: Scope }) {
-  const [form, setForm] = useState(BLANK);
-  const { bind } = bindingsOf(form, setForm);
+export const CreateWorkspaceKey = dialog(({ scope: { tenant } }: { scope: Scope }) => {
+  const { form, bind } = useForm(BLANK);
   const workspaces = useNames(collection("workspaces", { tenant }));
   const workspace = form.workspace || (workspaces[0] ?? "");
   const [name, isOwn] = [form.name || workspace, form.service === "own"];
@@ -45,7 +44,6 @@ export function CreateWorkspaceKey({ scope: { tenant } }: { scope: Scope }) {
       confirm={t.create}
       snippets={{ ...createSnippets({ ref, body: body("SECRET") }), rempart }}
       task={() => create(ref, body(secretId))}
-      onOpen={() => setForm(BLANK)}
     >
       <Select {...bind("workspace")} label={t.headings["FOR-WORKSPACE"]} hint={t.existingHint} value={workspace} options={workspaces} />
       <NameField {...bind("name")} placeholder={workspace} />
@@ -60,7 +58,7 @@ export function CreateWorkspaceKey({ scope: { tenant } }: { scope: Scope }) {
       )}
     </DialogButton>
   );
-}
+});
 
 export function WorkspaceKeyPanels({ view, scope: { tenant } }: { view: WorkspaceKey; scope: Scope }) {
   const { name, ref } = view.metadata;

@@ -9,7 +9,6 @@ export const balancers = {
   balancerNameHint: (name: string) => `Instances of the network reach it as ${name}.internal.`,
   balancerNetworkHint: "Members and internal clients must be in this network. It defaults to that of the first member, and cannot be changed.",
   clientAddressNote: "Members see the client’s address, so their own security groups must admit the clients on the target port.",
-  nothingChanged: "Nothing has been changed.",
 
   // Details
   balancerNotFound: (name: string) => `The load balancer ${name} does not exist or has been deleted.`,

@@ -12,7 +12,6 @@ export const balancers: typeof en = {
   balancerNetworkHint: "Les membres et les clients internes doivent appartenir à ce réseau, par défaut celui du premier membre. Ce choix est définitif.",
   clientAddressNote:
     "Les membres voient l’adresse du client : leurs propres groupes de sécurité doivent donc autoriser les clients sur le port cible.",
-  nothingChanged: "Aucune modification à enregistrer.",
 
   // Details
   balancerNotFound: (name) => `Le répartiteur de charge ${name} n’existe pas ou a été supprimé.`,

@@ -41,7 +41,6 @@ export const endpoints = {
     tokensPerMinute: "Tokens a minute per key",
   },
   byDefault: "Default",
-  nothingChanged: "Change a setting first.",
   accessTitle: (name: string) => `Access to ${name}`,
   publicAddress: "Public address",
   publicAddressHint: "Anyone on the internet who has an API key can use the endpoint. Requires a certificate.",

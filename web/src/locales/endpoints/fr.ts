@@ -45,7 +45,6 @@ export const endpoints: typeof en = {
     tokensPerMinute: "Tokens par minute et par clé",
   },
   byDefault: "Par défaut",
-  nothingChanged: "Modifiez d’abord un paramètre.",
   accessTitle: (name) => `Accès à ${name}`,
   publicAddress: "Adresse publique",
   publicAddressHint: "L’endpoint devient accessible depuis Internet à quiconque détient une clé d’API. Un certificat est requis.",

@@ -27,7 +27,6 @@ export const tenant = {
   ejectCdHint: (image: string) => `The CD ${image} will be ejected, even if the guest is still using it.`,
   hardwareFromSource: "Same as source",
   changeHardware: "Change hardware",
-  sameHardware: "The instance already has this hardware.",
   watchdog: "Watchdog",
   watchdogHint: "Resets the guest when it hangs. The guest needs the driver i6300esb, and must arm the watchdog.",
   withWatchdog: "with a watchdog",

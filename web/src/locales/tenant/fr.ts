@@ -33,7 +33,6 @@ export const tenant: typeof en = {
   ejectCdHint: (image) => `Le CD ${image} sera éjecté, même si le système l’utilise encore.`,
   hardwareFromSource: "Selon la source",
   changeHardware: "Changer de matériel",
-  sameHardware: "L’instance utilise déjà ce matériel.",
   watchdog: "Watchdog",
   watchdogHint: "Réinitialise le système invité s’il se bloque. Celui-ci doit disposer du pilote i6300esb et armer le watchdog.",
   withWatchdog: "avec watchdog",

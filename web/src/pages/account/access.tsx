@@ -11,6 +11,7 @@ import { Select } from "../../components/field";
 import { ago, dateTime, formatList } from "../../components/format";
 import { useSession } from "../../components/frame";
 import { Table } from "../../components/listing";
+import { dialog } from "../../components/opening";
 import { Section } from "../../components/section";
 import { Badge } from "../../components/state";
 import { withCommonText } from "../../locales";
@@ -29,10 +30,9 @@ interface Props {
 const accessPath = (tenant?: string) => apiPath(`rempart.identity/v1/${tenant ? `tenants/${tenant}/` : ""}access`);
 const nameOf = ({ subject, displayName }: SubjectAccess) => (subject === "*" ? t.everyMember : (displayName ?? subject));
 
-function ChangeRule({ tenant, report }: Props & { report: AccessReport }) {
+const ChangeRule = dialog(({ tenant, report }: Props & { report: AccessReport }) => {
   const { subject } = useSession();
-  const current = report.secondFactor ?? "nobody";
-  const [rule, setRule] = useState<SecondFactorRule>(current);
+  const [rule, setRule] = useState<SecondFactorRule>(report.secondFactor ?? "nobody");
   const rules: SecondFactorRule[] = tenant ? ["nobody", "everyone"] : ["nobody", "operators", "everyone"];
   const affected = report.subjects.filter((one) => one.lacksSecondFactor).map(nameOf);
   const words = ["access", "second-factor", rule];
@@ -42,7 +42,6 @@ function ChangeRule({ tenant, report }: Props & { report: AccessReport }) {
       confirm={t.saveRule}
       blocked={!report.subjects.some((one) => one.hasFullAccess && one.subject === subject) && t.ruleForOwners}
       requires={createPermission(tenant ? collection("role-assignments", { tenant }) : USERS)}
-      onOpen={() => setRule(current)}
       request={{ method: "POST", path: accessPath(tenant), body: { secondFactor: rule } }}
       rempart={tenant ? cliIn({ tenant }, ...words) : command("rempart", ...words, "--installation")}
     >
@@ -56,7 +55,7 @@ function ChangeRule({ tenant, report }: Props & { report: AccessReport }) {
       {rule !== "nobody" && affected.length > 0 && <p>{t.affected(formatList(affected))}</p>}
     </RequestButton>
   );
-}
+});
 
 export function AccessReview({ tenant, roleTitle = (role) => role }: Props) {
   const { now: report } = usePolled<AccessReport>(accessPath(tenant), 10_000);

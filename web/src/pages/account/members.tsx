@@ -6,13 +6,14 @@ import { createPermission } from "../../api/dry-run";
 import { collection, membersPath } from "../../api/path";
 import type { MemberInvitation, TenantMember, TenantMemberList } from "../../api/resource";
 import { RequestButton } from "../../components/action-buttons";
-import { NameChoices } from "../../components/choices";
+import { NameChoices, useNames } from "../../components/choices";
 import { cliIn } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
-import { Select, TextField, type Binding } from "../../components/field";
+import { Select, TextField, useForm, type Binding } from "../../components/field";
 import { dateTime } from "../../components/format";
 import { useSession } from "../../components/frame";
 import { Table } from "../../components/listing";
+import { dialog } from "../../components/opening";
 import { Section } from "../../components/section";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/tenant";
@@ -25,8 +26,8 @@ const describeRole = (role: string) => t.roleDescriptions[role as keyof typeof t
 /** Returns the title of a role, which is its description up to the colon. */
 export const roleTitle = (role: string) => describeRole(role).replace(/\s?:.*/, "");
 
-export const RoleField = ({ roles, ...field }: Binding & { roles: readonly string[] }) => (
-  <Select label={t.role} options={roles.map((role) => [role, describeRole(role)])} {...field} />
+export const RoleField = ({ tenant, ...field }: Binding & { tenant: string }) => (
+  <Select label={t.role} options={useNames(collection("roles", { tenant })).map((role) => [role, describeRole(role)])} {...field} />
 );
 
 interface ActionProps {
@@ -34,10 +35,9 @@ interface ActionProps {
   blocked: string | false;
 }
 
-function InviteMember({ tenant, blocked, roles, left }: ActionProps & { roles: readonly string[]; left: number }) {
-  const [name, setName] = useState("");
-  const [role, setRole] = useState(DEFAULT_ROLE);
-  const [workspaces, setWorkspaces] = useState<string[]>([]);
+const InviteMember = dialog(({ tenant, blocked, left }: ActionProps & { left: number }) => {
+  const { form, bind } = useForm({ name: "", role: DEFAULT_ROLE, workspaces: [] as string[] });
+  const { name, role, workspaces } = form;
   const [chosenImages, setImages] = useState<string[]>([]);
   const images = workspaces.length ? chosenImages : [];
   const displayName = name.trim();
@@ -51,7 +51,6 @@ function InviteMember({ tenant, blocked, roles, left }: ActionProps & { roles: r
       isSilent
       blocked={blocked || (left === 0 && t.noInvitationsLeft)}
       requires={createPermission(collection("role-assignments", { tenant }))}
-      onOpen={() => (setName(""), setRole(DEFAULT_ROLE), setWorkspaces([]), setImages([]))}
       snippets={{
         rempart: cliIn({ tenant }, "member", "invite", displayName || "Bob Martin", "--role", role, ...scope),
         requests: [request],
@@ -59,16 +58,16 @@ function InviteMember({ tenant, blocked, roles, left }: ActionProps & { roles: r
       task={async () => showInvitationLink(displayName, (await call<MemberInvitation>(request)).url)}
     >
       <p>{t.inviteMemberHint(left)}</p>
-      <TextField label={t.name} required maxLength={128} placeholder="Bob Martin" autocomplete="off" value={name} onValue={setName} />
-      <RoleField roles={roles} value={role} onValue={setRole} />
-      <NameChoices label={t.workspaces} collection={collection("workspaces", { tenant })} value={workspaces} onValue={setWorkspaces} />
+      <TextField label={t.name} required maxLength={128} placeholder="Bob Martin" autocomplete="off" {...bind("name")} />
+      <RoleField tenant={tenant} {...bind("role")} />
+      <NameChoices label={t.workspaces} collection={collection("workspaces", { tenant })} {...bind("workspaces")} />
       <small>{workspaces.length ? t.roleInWorkspaces : t.roleInTenant}</small>
       {workspaces.length > 0 && (
         <NameChoices label={t.allowedImages} collection={collection("images", { tenant })} value={images} onValue={setImages} />
       )}
     </DialogButton>
   );
-}
+});
 
 function RemoveMember({ tenant, blocked, member }: ActionProps & { member: TenantMember }) {
   const { subject, displayName = subject, invitationExpiresAt } = member;
@@ -99,11 +98,11 @@ function InvitationState({ until }: { until: string }) {
   );
 }
 
-export function People({ tenant, list, roles }: { tenant: string; list: TenantMemberList; roles: readonly string[] }) {
+export function People({ tenant, list }: { tenant: string; list: TenantMemberList }) {
   const { subject } = useSession();
   const blocked = !list.items.some((member) => member.owner && member.subject === subject) && t.ownersOnly;
   return (
-    <Section title={t.people} action={<InviteMember {...{ tenant, blocked, roles }} left={list.invitationsLeft} />}>
+    <Section title={t.people} action={<InviteMember {...{ tenant, blocked }} left={list.invitationsLeft} />}>
       <Table<TenantMember>
         caption={t.people}
         // The tenant's service accounts have their own section.

@@ -12,6 +12,7 @@ import { DialogButton, errorMessage } from "../../components/dialog";
 import { dateTime } from "../../components/format";
 import { useSession } from "../../components/frame";
 import { Table } from "../../components/listing";
+import { dialog } from "../../components/opening";
 import { Section } from "../../components/section";
 import { t } from "../../locales/account";
 import { PasskeyName, ceremony, confirmAs } from "./parts";
@@ -38,9 +39,19 @@ export function Account() {
   );
 }
 
+const AddPasskey = dialog(({ subject }: { subject: string }) => {
+  const [name, setName] = useState("");
+  const task = async () => ceremony({ purpose: "add-passkey", confirmation: await confirmAs(subject) }, name);
+  return (
+    <DialogButton label={t.addPasskey} confirm={t.createPasskey} task={task}>
+      <p>{t.addPasskeyHint}</p>
+      <PasskeyName value={name} onValue={setName} />
+    </DialogButton>
+  );
+});
+
 function Credentials({ subject }: { subject: string }) {
   const { now: user, error } = usePolled<User>(apiPath(`rempart.identity/v1/users/${userOf(subject)}`), 60_000);
-  const [name, setName] = useState("");
   if (!user) return error ? <ErrorNotice>{errorMessage(error)}</ErrorNotice> : <p class="waiting">{t.loading}</p>;
   const { passkeys, resets, recoveredAt, restoredAt, recoveryCodes } = user.status;
   const change = async (body: ChangeCredentials) =>
@@ -62,17 +73,6 @@ function Credentials({ subject }: { subject: string }) {
       <small>{t.confirmWithPasskey}</small>
     </DialogButton>
   );
-  const add = (
-    <DialogButton
-      label={t.addPasskey}
-      confirm={t.createPasskey}
-      onOpen={() => setName("")}
-      task={async () => ceremony({ purpose: "add-passkey", confirmation: await confirmAs(subject) }, name)}
-    >
-      <p>{t.addPasskeyHint}</p>
-      <PasskeyName value={name} onValue={setName} />
-    </DialogButton>
-  );
   return (
     <>
       {restoredAt && <p class="notice busy">{t.wasRestored(dateTime(restoredAt))}</p>}
@@ -82,7 +82,7 @@ function Credentials({ subject }: { subject: string }) {
         </p>
       ))}
       {recoveredAt && <p class="notice busy">{t.wasRecovered(dateTime(recoveredAt))}</p>}
-      <Section title={t.passkeys} action={add}>
+      <Section title={t.passkeys} action={<AddPasskey subject={subject} />}>
         <Table<PasskeyInfo>
           caption={t.passkeys}
           rows={passkeys}

@@ -39,9 +39,10 @@ function alternativeTo(entered: string, people: readonly Person[]): (Person & { 
   return /^[a-z0-9.-]+$/.test(text) ? { subject: `user:${text}`, isKnown: false } : undefined;
 }
 
-/** Returns the field and its state. With `isList`, it takes several subjects, separated by commas. */
-export function useSubjects(label: string, people: readonly Person[], isList = false) {
-  const [text, setText] = useState("");
+/** Returns the field and its state. With `list`, it starts with those subjects and takes several, separated by commas. */
+export function useSubjects(label: string, people: readonly Person[], list?: readonly string[]) {
+  const isList = list !== undefined;
+  const [text, setText] = useState(list?.join(", ") ?? "");
   const [kept, setKept] = useState<string[]>([]);
   const subjects = (isList ? text.split(",") : [text]).map((item) => item.trim()).filter(Boolean);
   const setSubjects = (all: readonly string[]) => setText([...new Set(all)].join(", "));

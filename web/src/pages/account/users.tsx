@@ -1,14 +1,15 @@
 // The operator's list of user accounts, with invitations and resets.
 
 import { useState } from "preact/hooks";
-import { call, create, createRequest, remove, type Request } from "../../api/call";
+import { call, create, createRequest, orRemove, type Request } from "../../api/call";
 import { createPermission, writePermission } from "../../api/dry-run";
 import { apiPath } from "../../api/path";
 import type { SignInLink, User } from "../../api/resource";
 import { command } from "../../components/commands";
-import { DialogButton } from "../../components/dialog";
-import { Checkbox, NameField, TextField } from "../../components/field";
+import { DialogButton, type Attempt } from "../../components/dialog";
+import { Checkbox, NameField, TextField, useForm } from "../../components/field";
 import { ListFrame } from "../../components/list-frame";
+import { dialog } from "../../components/opening";
 import { DeleteButton } from "../../components/resource";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/account";
@@ -31,21 +32,19 @@ function UserState({ status }: User) {
 
 const invite = async (person: string, request: Request) => showInvitationLink(person, (await call<SignInLink>(request)).url);
 
-function InviteUser() {
-  const [name, setName] = useState("");
-  const [fullName, setFullName] = useState("");
-  const [hasTenant, setHasTenant] = useState(true);
+const InviteUser = dialog(() => {
+  const { form, bind, tick } = useForm({ name: "", fullName: "", hasTenant: true, amounts: DEFAULT_AMOUNTS });
+  const { name, fullName, hasTenant, amounts } = form;
   const [typedTenant, setTenant] = useState<string>();
-  const [amounts, setAmounts] = useState(DEFAULT_AMOUNTS);
   const [user, displayName, quota] = [name || "alice", fullName.trim() || undefined, quotaOf(amounts)];
   const tenant = typedTenant || user;
   const [ref, body] = [`${USERS}/${user}`, { spec: { displayName } }];
   const onboarding: Request = { method: "POST", path: apiPath("rempart.identity/v1/onboarding"), body: { user, displayName, tenant, quota } };
-  const task = async () => {
+  const task = async ({ signal }: Attempt) => {
     if (hasTenant) return invite(displayName ?? user, onboarding);
     await create(ref, body);
     // Without its invitation, the account would only block the name.
-    await invite(displayName ?? user, inviteRequest(user)).catch((error: unknown) => remove(ref).finally(() => Promise.reject(error)));
+    await orRemove(ref, signal, () => invite(displayName ?? user, inviteRequest(user)));
   };
   const limits = Object.entries(quota).map((limit) => limit.join("="));
   const tenantFlags = hasTenant ? ["--new-tenant", tenant, ...(limits.length ? ["--quota", limits.join()] : [])] : [];
@@ -56,7 +55,6 @@ function InviteUser() {
       confirm={t.invite}
       isSilent
       requires={createPermission(USERS)}
-      onOpen={() => (setName(""), setFullName(""), setTenant(undefined))}
       snippets={{
         rempart: command("rempart", "user", "invite", user, displayName && `--display-name=${displayName}`, ...tenantFlags),
         requests: hasTenant ? [onboarding] : [createRequest(ref, body), inviteRequest(user)],
@@ -64,19 +62,19 @@ function InviteUser() {
       task={task}
     >
       <div class="columns">
-        <NameField label={t.userName} placeholder="alice" value={name} onValue={setName} />
-        <TextField label={t.fullName} maxLength={128} value={fullName} onValue={setFullName} />
+        <NameField label={t.userName} placeholder="alice" {...bind("name")} />
+        <TextField label={t.fullName} maxLength={128} {...bind("fullName")} />
       </div>
-      <Checkbox label={t.withNewTenant} checked={hasTenant} onValue={setHasTenant} />
+      <Checkbox label={t.withNewTenant} {...tick("hasTenant")} />
       {hasTenant && (
         <>
           <NameField label={t.tenantName} value={typedTenant ?? name} onValue={setTenant} />
-          <Amounts amounts={amounts} onAmount={(what, amount) => setAmounts({ ...amounts, [what]: amount })} />
+          <Amounts {...bind("amounts")} />
         </>
       )}
     </DialogButton>
   );
-}
+});
 
 export function Users() {
   const actions = (user: User) => {

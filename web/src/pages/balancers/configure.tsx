@@ -1,11 +1,11 @@
 // The workflow `configure`: its equivalent in the CLI, and the dialog that changes a load balancer with it.
 
-import { writePermission } from "../../api/dry-run";
 import { metadataOf } from "../../api/path";
 import type { ConfigureBalancer, NetworkLoadBalancer, PortMapping } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { cliIn } from "../../components/commands";
 import { asLines } from "../../components/label-lines";
+import { dialog } from "../../components/opening";
 import { ChangeList, WorkflowButton, type WorkflowButtonProps } from "../../components/workflow";
 import { t } from "../../locales/balancers";
 
@@ -64,10 +64,7 @@ export function configureCommand(ref: string, body: ConfigureBalancer): string {
   );
 }
 
-type Props = Pick<
-  WorkflowButtonProps,
-  "label" | "kind" | "title" | "confirm" | "danger" | "blocked" | "onOpen" | "renderPlan" | "children"
-> & {
+type Props = Pick<WorkflowButtonProps, "label" | "kind" | "title" | "confirm" | "danger" | "blocked" | "renderPlan" | "children"> & {
   view: NetworkLoadBalancer;
   /** The request's body, or `undefined` while there is nothing to send. */
   body: ConfigureBalancer | undefined;
@@ -75,18 +72,17 @@ type Props = Pick<
   missing?: string;
 };
 
-export function ConfigureButton({ view, body, missing = t.nothingChanged, blocked, ...props }: Props) {
-  const { ref, deletedAt } = view.metadata;
+export const ConfigureButton = dialog(({ view, body, missing = t.nothingChanged, ...props }: Props) => {
+  const { ref } = view.metadata;
   return (
     <WorkflowButton
+      view={view}
       // Most plans list only the balancer itself. The others may change the members' security groups.
       renderPlan={({ plan }) => plan?.changes.some((change) => change.ref !== ref) && <ChangeList plan={plan} />}
       {...props}
-      blocked={deletedAt ? t.errors.deleting : blocked}
-      requires={writePermission(ref)}
       disabledReason={body ? undefined : missing}
       request={body && workflowRequest(ref, "configure", body)}
       equivalents={() => ({ rempart: configureCommand(ref, body ?? {}) })}
     />
   );
-}
+});

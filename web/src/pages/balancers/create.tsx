@@ -9,6 +9,7 @@ import { Button } from "../../components/button";
 import { NameChoices, NetworkSelect } from "../../components/choices";
 import { Checkbox, NameField } from "../../components/field";
 import { parseLabels } from "../../components/label-lines";
+import { dialog } from "../../components/opening";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/balancers";
 import { RemainingQuota } from "../quota";
@@ -23,7 +24,7 @@ import { GroupField, LabelsField } from "./settings";
 
 const EXAMPLE_NAME = "web";
 
-export function CreateBalancer({ scope, onCreated }: { scope: Scope; onCreated: (name: string) => void }) {
+export const CreateBalancer = dialog(({ scope, onCreated }: { scope: Scope; onCreated: (name: string) => void }) => {
   const [name, setName] = useState("");
   const [network, setNetwork] = useState("");
   const [ports, setPorts] = useState([{ ...EMPTY_PORT, port: "80" }]);
@@ -91,7 +92,7 @@ export function CreateBalancer({ scope, onCreated }: { scope: Scope; onCreated: 
       <RemainingQuota tenant={scope.tenant} wanted={{ loadBalancers: 1, publicIps: Number(publicIp) }} />
     </WorkflowButton>
   );
-}
+});
 
 function PortList({ ports, hasTls, onPorts }: { ports: PortForm[]; hasTls: boolean; onPorts: (ports: PortForm[]) => void }) {
   return (

@@ -3,6 +3,7 @@
 import { useState } from "preact/hooks";
 import type { Frontend, HealthCheck, HealthCheckChange, NetworkLoadBalancer } from "../../api/resource";
 import { Checkbox, NumberField, TextField, bindingsOf, type Binding } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { t } from "../../locales/balancers";
 import { ConfigureButton } from "./configure";
 
@@ -91,26 +92,19 @@ export function CheckFields({ isRoute, before, value, onValue }: CheckFieldsProp
   );
 }
 
-export function EditHealthCheck({ view }: { view: NetworkLoadBalancer }) {
+export const EditHealthCheck = dialog(({ view }: { view: NetworkLoadBalancer }) => {
   const checks = view.spec.frontends.flatMap(({ target }) => target.healthCheck ?? []);
   // It is normal that only some ports have the path, the Host header and TLS.
   const { path, host, tls } = checkFormOf(checks.find((check) => check.path || check.tls));
   const forms = checks.map((check) => checkFormOf({ path, host, tls, ...check }));
-  const stored = forms[0] ?? checkFormOf(undefined);
-  const [before, setBefore] = useState(DEFAULT_CHECK);
-  const [form, setForm] = useState(DEFAULT_CHECK);
+  const before = forms[0] ?? checkFormOf(undefined);
+  const [form, setForm] = useState(before);
   const healthCheck = checkChange(before, form);
   return (
-    <ConfigureButton
-      view={view}
-      label={t.editHealthCheck}
-      confirm={t.save}
-      body={healthCheck && { healthCheck }}
-      onOpen={() => (setBefore(stored), setForm(stored))}
-    >
+    <ConfigureButton view={view} label={t.editHealthCheck} confirm={t.save} body={healthCheck && { healthCheck }}>
       {new Set(forms.map((one) => JSON.stringify(one))).size > 1 && <p class="notice busy">{t.differsByPort}</p>}
       <CheckFields before={before} value={form} onValue={setForm} />
       {view.spec.frontends.some(({ http }) => http?.routes?.length) && <p class="note">{t.routesKeepSettings}</p>}
     </ConfigureButton>
   );
-}
+});

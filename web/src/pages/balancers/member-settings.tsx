@@ -3,6 +3,7 @@
 import { useState } from "preact/hooks";
 import type { ConfigureBalancer, FrontendTarget, NetworkLoadBalancer } from "../../api/resource";
 import { Checkbox, TextArea, TextField, bindingsOf, type Binding } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { t } from "../../locales/balancers";
 import { ConfigureButton } from "./configure";
 import { sendsProxyHeader, servesHttp } from "./modes";
@@ -56,13 +57,12 @@ export function MemberSettingsFields({ hasHttp, value, onValue }: FieldsProps) {
   );
 }
 
-export function EditMemberSettings({ view }: { view: NetworkLoadBalancer }) {
+export const EditMemberSettings = dialog(({ view }: { view: NetworkLoadBalancer }) => {
   const { frontends } = view.spec;
   const hasHttp = frontends.some(servesHttp);
   const byPort = frontends.filter(hasHttp ? servesHttp : sendsProxyHeader).map(({ target }) => memberSettingsOf(target));
-  const stored = byPort[0] ?? memberSettingsOf();
-  const [before, setBefore] = useState(stored);
-  const [form, setForm] = useState(stored);
+  const before = byPort[0] ?? memberSettingsOf();
+  const [form, setForm] = useState(before);
   const body = memberSettingsChange(hasHttp, before, form);
   return (
     <ConfigureButton
@@ -71,11 +71,10 @@ export function EditMemberSettings({ view }: { view: NetworkLoadBalancer }) {
       confirm={t.save}
       blocked={!byPort.length && t.noMemberSettings}
       body={Object.keys(body).length ? body : undefined}
-      onOpen={() => (setBefore(stored), setForm(stored))}
     >
       {new Set(byPort.map((one) => JSON.stringify(one))).size > 1 && <p class="notice busy">{t.differsByPort}</p>}
       <MemberSettingsFields hasHttp={hasHttp} value={form} onValue={setForm} />
       {frontends.some(({ http }) => http?.routes?.length) && <p class="note">{t.routesKeepSettings}</p>}
     </ConfigureButton>
   );
-}
+});

@@ -5,6 +5,7 @@ import { collection, nameOf, type Scope } from "../../api/path";
 import type { Instance, MemberState, MemberStatus, NetworkLoadBalancer } from "../../api/resource";
 import { number } from "../../components/format";
 import { Table } from "../../components/listing";
+import { dialog } from "../../components/opening";
 import { ResourcePicker } from "../../components/resource-picker";
 import { Badge, type Tone } from "../../components/state";
 import { t } from "../../locales/balancers";
@@ -119,18 +120,12 @@ function States({ view, member }: { view: NetworkLoadBalancer; member: Member })
   );
 }
 
-function AddMember({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) {
+const AddMember = dialog(({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) => {
   const [name, setName] = useState("");
   const ofPorts = view.status.members?.filter(({ route }) => route === undefined);
   const listed = new Set(ofPorts?.flatMap(({ instance, byLabel }) => (byLabel ? [] : instance)));
   return (
-    <ConfigureButton
-      view={view}
-      label={t.addMember}
-      body={name ? { addMembers: [name] } : undefined}
-      missing={t.enterName}
-      onOpen={() => setName("")}
-    >
+    <ConfigureButton view={view} label={t.addMember} body={name ? { addMembers: [name] } : undefined} missing={t.enterName}>
       <ResourcePicker<Instance>
         label={t.instance}
         collection={collection("instances", scope)}
@@ -143,7 +138,7 @@ function AddMember({ view, scope }: { view: NetworkLoadBalancer; scope: Scope })
       <p class="note">{sourceNote(proxiedPorts(view))}</p>
     </ConfigureButton>
   );
-}
+});
 
 const Drain = ({ view, member }: { view: NetworkLoadBalancer; member: Member }) => (
   <ConfigureButton

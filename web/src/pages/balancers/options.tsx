@@ -8,6 +8,7 @@ import { useWatch } from "../../api/watch";
 import { NameChoices } from "../../components/choices";
 import { DomainsField, parseDomains } from "../../components/domains-field";
 import { Checkbox, NumberField, bindingsOf, type Binding } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { t } from "../../locales/balancers";
 import { certificateUrl } from "../certificates/parts";
 import { ConfigureButton } from "./configure";
@@ -117,7 +118,7 @@ export function PortOptions({ frontend, scope }: { frontend: Frontend; scope: Sc
   return <div>{options.length ? options.map((option, position) => <div key={position}>{option}</div>) : "–"}</div>;
 }
 
-export function EditOptions({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) {
+export const EditOptions = dialog(({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) => {
   const { frontends } = view.spec;
   const modes = frontends.map(modeOf);
   const settings = frontends.flatMap(({ http }) => http ?? []);
@@ -152,11 +153,10 @@ export function EditOptions({ view, scope }: { view: NetworkLoadBalancer; scope:
       blocked={!settings.length && !modes.includes("tcp") && t.noPortOptions}
       body={Object.keys(body).length && !lacksCertificate ? body : undefined}
       missing={lacksCertificate ? t.keepCertificate : t.nothingChanged}
-      onOpen={() => setEdit(undefined)}
     >
       {differsByPort && <p class="notice busy">{t.differsByPort}</p>}
       <OptionFields scope={scope} modes={modes} before={before} value={form} onValue={(form) => setEdit({ before, form })} />
       <p class="note">{sourceNote(proxiedModes(modes, form.proxyProtocol))}</p>
     </ConfigureButton>
   );
-}
+});

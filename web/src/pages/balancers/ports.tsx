@@ -6,6 +6,7 @@ import type { Scope } from "../../api/path";
 import type { Frontend, NetworkLoadBalancer, PortMapping, PortMode } from "../../api/resource";
 import { NumberField, Select, bindingsOf, type Binding } from "../../components/field";
 import { Table } from "../../components/listing";
+import { dialog } from "../../components/opening";
 import { t } from "../../locales/balancers";
 import { AdmitField } from "./admission";
 import { ConfigureButton } from "./configure";
@@ -92,11 +93,11 @@ export function Ports({ view, scope }: { view: NetworkLoadBalancer; scope: Scope
   );
 }
 
-function AddPort({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) {
+const AddPort = dialog(({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) => {
   const [form, setForm] = useState(EMPTY_PORT);
-  const [options, setOptions] = useState(NO_OPTIONS);
-  const [admit, setAdmit] = useState(false);
   const { frontends } = view.spec;
+  const [options, setOptions] = useState({ ...NO_OPTIONS, redirectToHttps: frontends.every(({ port }) => port !== 80) });
+  const [admit, setAdmit] = useState(false);
   // A further HTTPS port gets the certificates of the first.
   const isFirstHttps = form.protocol === "https" && !frontends.map(modeOf).includes("https");
   const model = frontends.find(({ port }) => port === Number(form.port)) ?? frontends[0]!;
@@ -106,13 +107,8 @@ function AddPort({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) {
     ...(isFirstHttps && optionsChange(["https"], NO_OPTIONS, options)),
     ...(proxied[0] && admit && { admit }),
   };
-  const reset = () => {
-    setAdmit(false);
-    setForm(EMPTY_PORT);
-    setOptions({ ...NO_OPTIONS, redirectToHttps: frontends.every(({ port }) => port !== 80) });
-  };
   return (
-    <ConfigureButton view={view} label={t.addPort} body={form.port ? body : undefined} missing={t.enterPort} onOpen={reset}>
+    <ConfigureButton view={view} label={t.addPort} body={form.port ? body : undefined} missing={t.enterPort}>
       <PortFields label={t.portNumber(frontends.length + 1)} hasTls={Boolean(model.target.tls)} value={form} onValue={setForm} />
       <p>
         {t.portsHint} {t.addPortHint}
@@ -122,7 +118,7 @@ function AddPort({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) {
       {proxied[0] && <AdmitField checked={admit} onValue={setAdmit} />}
     </ConfigureButton>
   );
-}
+});
 
 const RemovePort = ({ view, port }: { view: NetworkLoadBalancer; port: number }) => (
   <ConfigureButton view={view} label={t.remove} kind="quiet" danger title={t.removePort(port)} body={{ removePorts: [port] }}>

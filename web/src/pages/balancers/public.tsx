@@ -20,8 +20,6 @@ export function PublicAddresses({ view, nic }: { view: NetworkLoadBalancer; nic:
       ))}
       {!addresses.length && <div>{t.none}</div>}
       <ConfigureButton
-        // An open dialog must not turn into its opposite if someone else makes the same change.
-        key={label}
         view={view}
         label={label}
         kind="quiet"

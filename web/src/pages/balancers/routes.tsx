@@ -8,6 +8,7 @@ import { actionsColumn } from "../../components/columns";
 import { NumberField, TextField, bindingsOf, type Binding } from "../../components/field";
 import { asLines, parseLabels } from "../../components/label-lines";
 import { Table } from "../../components/listing";
+import { dialog } from "../../components/opening";
 import { Section } from "../../components/section";
 import { t } from "../../locales/balancers";
 import { AdmitField } from "./admission";
@@ -154,12 +155,11 @@ function RouteFields({ scope, before, value, onValue }: FieldsProps) {
   );
 }
 
-function AddRoute({ view, scope }: Props) {
-  const initial = newForm(view);
+const AddRoute = dialog(({ view, scope }: Props) => {
+  const before = newForm(view);
   const [host, setHost] = useState("");
   const [path, setPath] = useState("");
-  const [before, setBefore] = useState(initial);
-  const [form, setForm] = useState(initial);
+  const [form, setForm] = useState(before);
   // Without its leading slash, the path would become part of the host name.
   const route = routeName({ host: host.trim(), path: path.trim().replace(/^\/?/, "/") });
   // The server would change an existing route, whose settings this form does not show.
@@ -170,7 +170,6 @@ function AddRoute({ view, scope }: Props) {
       label={t.addRoute}
       body={missing ? undefined : { route, addRoute: true, ...routeChange(before, form) }}
       missing={missing}
-      onOpen={() => (setHost(""), setPath(""), setBefore(initial), setForm(initial))}
     >
       <p>{t.addRouteHint}</p>
       <TextField label={t.routeHost} hint={t.routeHostHint} spellcheck={false} value={host} onValue={setHost} />
@@ -178,12 +177,11 @@ function AddRoute({ view, scope }: Props) {
       <RouteFields scope={scope} before={before} value={form} onValue={setForm} />
     </ConfigureButton>
   );
-}
+});
 
-function EditRoute({ view, scope, route, differsByPort }: Props & { route: RouteRow; differsByPort: boolean }) {
-  const stored = formOf(view, route.target);
-  const [before, setBefore] = useState(stored);
-  const [form, setForm] = useState(stored);
+const EditRoute = dialog(({ view, scope, route, differsByPort }: Props & { route: RouteRow; differsByPort: boolean }) => {
+  const before = formOf(view, route.target);
+  const [form, setForm] = useState(before);
   const change = routeChange(before, form);
   return (
     <ConfigureButton
@@ -193,13 +191,12 @@ function EditRoute({ view, scope, route, differsByPort }: Props & { route: Route
       title={t.editRoute(route.name)}
       confirm={t.save}
       body={Object.keys(change).length ? { route: route.name, ...change } : undefined}
-      onOpen={() => (setBefore(stored), setForm(stored))}
     >
       {differsByPort && <p class="notice busy">{t.differsByPort}</p>}
       <RouteFields scope={scope} before={before} value={form} onValue={setForm} />
     </ConfigureButton>
   );
-}
+});
 
 const RemoveRoute = ({ view, name }: { view: NetworkLoadBalancer; name: string }) => (
   <ConfigureButton view={view} label={t.remove} kind="quiet" danger title={t.removeRoute(name)} body={{ removeRoutes: [name] }}>

@@ -6,6 +6,7 @@ import type { NetworkLoadBalancer } from "../../api/resource";
 import { GroupSelect } from "../../components/choices";
 import { TextArea, type Binding } from "../../components/field";
 import { asLines, parseLabels } from "../../components/label-lines";
+import { dialog } from "../../components/opening";
 import { Chips } from "../../components/values";
 import { t } from "../../locales/balancers";
 import { ConfigureButton } from "./configure";
@@ -19,47 +20,48 @@ export const GroupField = ({ scope, ...field }: Binding & { scope: Scope }) => (
   <GroupSelect scope={scope} {...field} empty={t.noSecurityGroup} hint={t.securityGroupHint} />
 );
 
+const labelsByPort = ({ spec }: NetworkLoadBalancer) => spec.frontends.map(({ target }) => asLines(target.memberLabels ?? {}));
+const groupOf = ({ spec }: NetworkLoadBalancer) => nameOf(spec.securityGroupRef?.resource ?? "");
+
 export function MemberLabels({ view }: { view: NetworkLoadBalancer }) {
-  const byPort = view.spec.frontends.map(({ target }) => asLines(target.memberLabels ?? {}));
-  const texts = [...new Set(byPort.map((lines) => lines.join("\n")))];
-  const labels = [...new Set(byPort.flat())];
-  const [text, setText] = useState("");
+  const labels = [...new Set(labelsByPort(view).flat())];
   return (
     <>
-      <Chips texts={labels} />
-      {!labels.length && <div>{t.none}</div>}
-      <ConfigureButton
-        view={view}
-        label={t.editMemberLabels}
-        kind="quiet"
-        confirm={t.save}
-        body={texts.some((stored) => stored !== text) ? { memberLabels: parseLabels(text) } : undefined}
-        onOpen={() => setText(texts[0] ?? "")}
-      >
-        {texts.length > 1 && <p class="notice busy">{t.differsByPort}</p>}
-        <LabelsField value={text} onValue={setText} />
-      </ConfigureButton>
+      {labels.length ? <Chips texts={labels} /> : <div>{t.none}</div>}
+      <EditMemberLabels view={view} />
     </>
   );
 }
 
+const EditMemberLabels = dialog(({ view }: { view: NetworkLoadBalancer }) => {
+  const texts = [...new Set(labelsByPort(view).map((lines) => lines.join("\n")))];
+  const [text, setText] = useState(texts[0] ?? "");
+  const body = texts.some((stored) => stored !== text) ? { memberLabels: parseLabels(text) } : undefined;
+  return (
+    <ConfigureButton view={view} label={t.editMemberLabels} kind="quiet" confirm={t.save} body={body}>
+      {texts.length > 1 && <p class="notice busy">{t.differsByPort}</p>}
+      <LabelsField value={text} onValue={setText} />
+    </ConfigureButton>
+  );
+});
+
 export function SecurityGroup({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) {
-  const stored = nameOf(view.spec.securityGroupRef?.resource ?? "");
-  const [group, setGroup] = useState("");
+  const group = groupOf(view);
   return (
     <>
-      <div>{stored ? <a href={`/t/${scope.tenant}/w/${scope.workspace}/groups?search=${stored}`}>{stored}</a> : t.none}</div>
-      <ConfigureButton
-        view={view}
-        label={t.editSecurityGroup}
-        kind="quiet"
-        confirm={t.save}
-        body={group === stored ? undefined : { securityGroup: group }}
-        onOpen={() => setGroup(stored)}
-      >
-        <GroupField scope={scope} value={group} onValue={setGroup} />
-        <p class="note">{sourceNote(proxiedPorts(view))}</p>
-      </ConfigureButton>
+      <div>{group ? <a href={`/t/${scope.tenant}/w/${scope.workspace}/groups?search=${group}`}>{group}</a> : t.none}</div>
+      <EditSecurityGroup view={view} scope={scope} />
     </>
   );
 }
+
+const EditSecurityGroup = dialog(({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) => {
+  const [group, setGroup] = useState(groupOf(view));
+  const body = group === groupOf(view) ? undefined : { securityGroup: group };
+  return (
+    <ConfigureButton view={view} label={t.editSecurityGroup} kind="quiet" confirm={t.save} body={body}>
+      <GroupField scope={scope} value={group} onValue={setGroup} />
+      <p class="note">{sourceNote(proxiedPorts(view))}</p>
+    </ConfigureButton>
+  );
+});

@@ -4,13 +4,14 @@ import { useState } from "preact/hooks";
 import { bodyOf, change } from "../../api/change";
 import { collection, metadataOf, nameOf, type Scope } from "../../api/path";
 import type { Certificate } from "../../api/resource";
-import { ChangeButton } from "../../components/action-buttons";
+import { EditButton } from "../../components/action-buttons";
 import { cliIn, writeSnippets } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { DialogButton } from "../../components/dialog";
 import { DomainsField, parseDomains } from "../../components/domains-field";
 import { asList, asText } from "../../components/draft";
 import { NameField } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { navigate } from "../../components/router";
 import { t } from "../../locales/balancers";
 import { certificateUrl } from "./parts";
@@ -22,7 +23,7 @@ function requestCommand(ref: string, domains: readonly string[]): string {
 
 const withDomains = (view: Certificate, domains: string[]) => bodyOf({ ...view, spec: { domains } });
 
-export function RequestCertificate({ scope }: { scope: Scope }) {
+export const RequestCertificate = dialog(({ scope }: { scope: Scope }) => {
   const [name, setName] = useState("");
   const [text, setText] = useState("");
   const ref = `${collection("certificates", scope)}/${name || "shop"}`;
@@ -42,28 +43,24 @@ export function RequestCertificate({ scope }: { scope: Scope }) {
       <p class="note">{t.requestCertificateHint}</p>
     </CreateButton>
   );
-}
+});
 
-export function EditDomains({ view }: { view: Certificate }) {
-  const stored = view.spec.domains?.join("\n") ?? "";
-  const [text, setText] = useState("");
+export const EditDomains = dialog(({ view }: { view: Certificate }) => {
+  const [text, setText] = useState(view.spec.domains?.join("\n") ?? "");
   const domains = parseDomains(text);
   return (
-    <ChangeButton
+    <EditButton
       view={view}
       label={t.editDomains}
-      confirm={t.save}
-      disabledReason={domains.join("\n") === stored ? t.nothingChanged : undefined}
-      onOpen={() => setText(stored)}
       edit={(latest) => withDomains(latest, domains)}
       warns
       rempart={requestCommand(view.metadata.ref, domains)}
     >
       <DomainsField label={t.domains} hint={t.domainsHint} required value={text} onValue={setText} />
       {view.status.expiresAt && <p class="note">{t.editDomainsHint}</p>}
-    </ChangeButton>
+    </EditButton>
   );
-}
+});
 
 /** Writes the same spec again, which ends the pause after a failed order. Terraform has no equivalent, because it sees no change. */
 export function RetryOrder({ view }: { view: Certificate }) {

@@ -9,13 +9,14 @@ import { ErrorNotice } from "../../components/button";
 import { cliIn } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
 import { NameField } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { PemField, type PemFile } from "../../components/pem-field";
 import { navigate } from "../../components/router";
 import { t } from "../../locales/balancers";
 import { certificateUrl } from "./parts";
 
 /** Replaces the content of `view`, or else creates a certificate. */
-export function UploadCertificate({ scope, view }: { scope: Scope; view?: Certificate }) {
+export const UploadCertificate = dialog(({ scope, view }: { scope: Scope; view?: Certificate }) => {
   const [name, setName] = useState("");
   const [chain, setChain] = useState<PemFile>();
   const [privateKey, setPrivateKey] = useState<PemFile>();
@@ -39,7 +40,6 @@ export function UploadCertificate({ scope, view }: { scope: Scope; view?: Certif
       }}
       warnsOf={{ ref, body: bodyOf({ ...view, spec }) }}
       task={() => (view ? change<Certificate>(ref, (latest) => bodyOf({ ...latest, spec })) : create(ref, { spec }))}
-      onClosed={() => (setChain(undefined), setPrivateKey(undefined))}
       onDone={view ? undefined : () => navigate(certificateUrl(scope, name))}
     >
       {!view && <NameField value={name} onValue={setName} placeholder="shop" />}
@@ -49,4 +49,4 @@ export function UploadCertificate({ scope, view }: { scope: Scope; view?: Certif
       <ErrorNotice>{fileError}</ErrorNotice>
     </DialogButton>
   );
-}
+});

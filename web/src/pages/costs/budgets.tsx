@@ -1,17 +1,17 @@
 // The forms of a budget, and the amounts and the meter on its derived pages.
 
-import { useState } from "preact/hooks";
 import { withSpec } from "../../api/change";
 import { collection, type Scope } from "../../api/path";
 import type { Budget } from "../../api/resource";
-import { ChangeButton } from "../../components/action-buttons";
+import { EditButton } from "../../components/action-buttons";
 import { useNames } from "../../components/choices";
 import { command, flag } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { asText } from "../../components/draft";
-import { Checkbox, NameField, NumberField, Select, bindingsOf } from "../../components/field";
+import { Checkbox, NameField, NumberField, Select, useForm } from "../../components/field";
 import { money } from "../../components/format";
 import { Meter } from "../../components/meter";
+import { dialog } from "../../components/opening";
 import { withCommonText } from "../../locales";
 import { en, fr } from "../../locales/budgets";
 import { usePrices } from "../price";
@@ -25,9 +25,8 @@ export const BUDGET_CELLS = {
   AMOUNT: ({ spec }: Budget) => money(spec.amount, spec.currency),
 };
 
-export function CreateBudget({ scope: { tenant } }: { scope: Scope }) {
-  const [form, setForm] = useState(BLANK);
-  const { bind, tick } = bindingsOf(form, setForm);
+export const CreateBudget = dialog(({ scope: { tenant } }: { scope: Scope }) => {
+  const { form, set, bind, tick } = useForm(BLANK);
   const prices = usePrices();
   const currencies = [...new Set(prices?.map((price) => price.currency))];
   const workspaces = useNames(collection("workspaces", { tenant }));
@@ -42,10 +41,9 @@ export function CreateBudget({ scope: { tenant } }: { scope: Scope }) {
       resource={{ ref: `${collection("budgets", { tenant })}/${name}`, body: { spec } }}
       read={(name, { amount = "", currency, forWorkspace, enforced, warnAtPercent = BLANK.percent }) => {
         const texts = { amount: String(amount), currency: asText(currency), workspace: asText(forWorkspace), percent: String(warnAtPercent) };
-        setForm({ name, ...texts, enforced: enforced === true });
+        set({ name, ...texts, enforced: enforced === true });
       }}
       rempart={command("rempart", "budget", "set", name, "-t", tenant, ...flags, enforced && "--enforce")}
-      onOpen={() => setForm(BLANK)}
     >
       <NameField {...bind("name")} placeholder="monthly" />
       <NumberField {...bind("amount")} label={t.monthlyAmount} required min={0} max={1e9} />
@@ -56,27 +54,24 @@ export function CreateBudget({ scope: { tenant } }: { scope: Scope }) {
       {prices?.length === 0 && <p class="note">{t.noPrices}</p>}
     </CreateButton>
   );
-}
+});
 
-function EditBudget({ view }: { view: Budget }) {
+const EditBudget = dialog(({ view }: { view: Budget }) => {
   const stored = { amount: String(view.spec.amount), percent: String(view.spec.warnAtPercent ?? BLANK.percent), enforced: view.spec.enforced === true };
-  const [form, setForm] = useState(stored);
-  const { bind, tick } = bindingsOf(form, setForm);
+  const { form, bind, tick } = useForm(stored);
   return (
-    <ChangeButton
+    <EditButton
       view={view}
       label={t.edit}
       title={t.labelled(t.edit, view.metadata.name)}
-      confirm={t.save}
-      onOpen={() => setForm(stored)}
       edit={(latest) => withSpec(latest, { amount: Number(form.amount), warnAtPercent: Number(form.percent), enforced: form.enforced })}
     >
       <NumberField {...bind("amount")} label={t.monthlyAmount} required min={0} max={1e9} />
       <NumberField {...bind("percent")} label={t.warnAt} required max={100} />
       <Checkbox {...tick("enforced")} label={t.enforce} hint={t.enforceHint} />
-    </ChangeButton>
+    </EditButton>
   );
-}
+});
 
 export function BudgetPanels({ view, scope }: { view: Budget; scope: Scope }) {
   const { spec, status } = view;

@@ -4,13 +4,14 @@ import { useState } from "preact/hooks";
 import type { Treatment } from "../../api/resource";
 import { RequestButton } from "../../components/action-buttons";
 import { command } from "../../components/commands";
+import { dialog } from "../../components/opening";
 import { t } from "../../locales/costs";
 import { BILLING } from "../price";
 import { monthName } from "./months";
 
 const TREATMENTS: readonly Treatment[] = ["charge", "waive"];
 
-export function CloseMonth({ month, onDone }: { month: string; onDone: () => void }) {
+export const CloseMonth = dialog(({ month, onDone }: { month: string; onDone: () => void }) => {
   // The decision is final, so it has no default.
   const [chosen, setChosen] = useState<Treatment>();
   const unobserved = chosen ?? TREATMENTS.join("|");
@@ -25,7 +26,6 @@ export function CloseMonth({ month, onDone }: { month: string; onDone: () => voi
       disabledReason={chosen ? undefined : t.chooseTreatment}
       request={{ method: "POST", path: `${BILLING}/statements/${month}/close`, body: { unobserved } }}
       rempart={command("rempart", "statement", "close", month, "--unobserved", unobserved)}
-      onOpen={() => setChosen(undefined)}
       onDone={onDone}
     >
       <fieldset class="fields treatment">
@@ -41,4 +41,4 @@ export function CloseMonth({ month, onDone }: { month: string; onDone: () => voi
       <p class="notice busy">{t.closeMonthWarning}</p>
     </RequestButton>
   );
-}
+});

@@ -1,30 +1,29 @@
 // Changes the public address and the TLS certificate of an endpoint.
 
 import { useState } from "preact/hooks";
-import { writePermission } from "../../api/dry-run";
 import type { ModelEndpoint, Serve } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { ErrorNotice } from "../../components/button";
 import { cliIn, flag } from "../../components/commands";
 import { DomainsField, parseDomains } from "../../components/domains-field";
 import { Checkbox, Select } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { PemField, type PemFile } from "../../components/pem-field";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/endpoints";
 
-export function Access({ view: { metadata, spec } }: { view: ModelEndpoint }) {
-  const [chosenPublic, setPublic] = useState<boolean>();
-  const [chosenAutomatic, setAutomatic] = useState<boolean>();
-  const [domainText, setDomainText] = useState("");
+export const Access = dialog(({ view }: { view: ModelEndpoint }) => {
+  const { metadata, spec } = view;
+  const wasPublic = spec.publicIp ?? false;
+  const [isPublic, setPublic] = useState(wasPublic);
+  const [prefersAutomatic, setAutomatic] = useState(Boolean(spec.domains || !spec.certificate));
+  const storedDomains = spec.domains?.join("\n") ?? "";
+  const [domainText, setDomainText] = useState(storedDomains);
   const [chosenRemoving, setRemoving] = useState(false);
   const [certificate, setCertificate] = useState<PemFile>();
   const [privateKey, setPrivateKey] = useState<PemFile>();
   const clearFiles = () => (setCertificate(undefined), setPrivateKey(undefined));
-  const wasPublic = spec.publicIp ?? false;
-  const isPublic = chosenPublic ?? wasPublic;
-  const prefersAutomatic = chosenAutomatic ?? Boolean(spec.domains || !spec.certificate);
   const isAutomatic = isPublic && prefersAutomatic;
-  const storedDomains = spec.domains?.join("\n") ?? "";
   const domains = parseDomains(domainText);
   // The server removes the domains only if the request states another certificate, or an empty one.
   const dropsDomains = Boolean(spec.domains) && !isAutomatic;
@@ -53,24 +52,15 @@ export function Access({ view: { metadata, spec } }: { view: ModelEndpoint }) {
   ];
   return (
     <WorkflowButton
+      view={view}
       label={t.edit}
       kind="quiet"
-      blocked={Boolean(metadata.deletedAt) && t.errors.deleting}
       title={t.accessTitle(metadata.name)}
       confirm={t.save}
-      requires={writePermission(metadata.ref)}
       disabledReason={disabledReason}
       request={disabledReason ? undefined : workflowRequest(metadata.ref, "serve", body)}
       shownRequest={workflowRequest(metadata.ref, "serve", shown)}
       equivalents={() => ({ rempart: cliIn(metadata, "model", "serve", metadata.name, ...flags) })}
-      onOpen={() => (
-        setPublic(undefined),
-        setAutomatic(undefined),
-        setDomainText(storedDomains),
-        setRemoving(false),
-        clearFiles()
-      )}
-      onDone={clearFiles}
     >
       <Checkbox
         label={t.publicAddress}
@@ -105,4 +95,4 @@ export function Access({ view: { metadata, spec } }: { view: ModelEndpoint }) {
       <ErrorNotice>{fileError}</ErrorNotice>
     </WorkflowButton>
   );
-}
+});

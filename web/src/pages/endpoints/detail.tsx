@@ -23,7 +23,7 @@ export const EndpointDetail = detailPage("model-endpoint", Content, (name) => t.
 function Content({ view }: DetailProps<ModelEndpoint>) {
   const keyring = useKeyring(view.metadata.ref, view);
   const models = useModels();
-  const actions = [<Settings view={view} models={models} />, <DeleteAction view={view} hint={t.deleteEndpointHint} />];
+  const actions = [<Settings view={view} />, <DeleteAction view={view} hint={t.deleteEndpointHint} />];
   return (
     <DetailFrame view={view} actions={actions} explanation={awaitsCertificate(view) && <CertificateOrder view={view} />}>
       {view.status.state === "active" && view.status.rollbackReason && (

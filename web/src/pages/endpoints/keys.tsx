@@ -1,7 +1,6 @@
 // Lists, adds and revokes the API keys of an endpoint, and shows new ones once.
 
 import { useEffect, useRef, useState } from "preact/hooks";
-import { writePermission } from "../../api/dry-run";
 import type { ModelEndpoint } from "../../api/resource";
 import { runWorkflow, workflowRequest } from "../../api/workflow";
 import { RequestButton } from "../../components/action-buttons";
@@ -10,6 +9,7 @@ import { CopyButton, cliIn } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
 import { TextField } from "../../components/field";
 import { Table } from "../../components/listing";
+import { dialog } from "../../components/opening";
 import { Heading } from "../../components/section";
 import { t } from "../../locales/endpoints";
 import { exampleRecord, generateSecret, knownKeys, recordOf, rememberKey, type KnownKey } from "./secrets";
@@ -103,20 +103,19 @@ function KeyTable({ view }: { view: ModelEndpoint }) {
   );
 }
 
-function AddKey({ view: { metadata }, keyring }: { view: ModelEndpoint; keyring: Keyring }) {
+const AddKey = dialog(({ view, keyring }: { view: ModelEndpoint; keyring: Keyring }) => {
+  const { metadata } = view;
   const [name, setName] = useState("");
   const shown = name.trim() || "my-app";
   return (
     <DialogButton
+      view={view}
       label={t.addApiKey}
-      blocked={Boolean(metadata.deletedAt) && t.errors.deleting}
       confirm={t.create}
-      requires={writePermission(metadata.ref)}
       snippets={{
         rempart: cliIn(metadata, "endpoint", "add-key", metadata.name, shown),
         requests: [workflowRequest(metadata.ref, "add-key", exampleRecord(shown))],
       }}
-      onOpen={() => setName("")}
       task={() => keyring.create(name.trim(), true)}
     >
       <TextField
@@ -132,19 +131,18 @@ function AddKey({ view: { metadata }, keyring }: { view: ModelEndpoint; keyring:
       <p>{t.addApiKeyHint}</p>
     </DialogButton>
   );
-}
+});
 
-function RevokeKey({ view: { metadata }, name }: { view: ModelEndpoint; name: string }) {
+function RevokeKey({ view, name }: { view: ModelEndpoint; name: string }) {
   return (
     <RequestButton
+      view={view}
       label={t.revoke}
       kind="quiet"
       danger
-      blocked={Boolean(metadata.deletedAt) && t.errors.deleting}
       title={t.revokeApiKeyTitle(name)}
-      requires={writePermission(metadata.ref)}
-      request={workflowRequest(metadata.ref, "revoke-key", { name })}
-      rempart={cliIn(metadata, "endpoint", "revoke-key", metadata.name, name)}
+      request={workflowRequest(view.metadata.ref, "revoke-key", { name })}
+      rempart={cliIn(view.metadata, "endpoint", "revoke-key", view.metadata.name, name)}
     >
       <p>{t.revokeApiKeyHint}</p>
     </RequestButton>

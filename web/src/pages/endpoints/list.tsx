@@ -3,15 +3,16 @@
 import { useState } from "preact/hooks";
 import { createPermission } from "../../api/dry-run";
 import { collection, metadataOf, nameOf, type Scope } from "../../api/path";
-import type { ApiKey, Model, ModelEndpoint, Plan } from "../../api/resource";
+import type { ApiKey, ModelEndpoint, Plan } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { NetworkSelect } from "../../components/choices";
 import { createdColumn, pageColumn, stateColumn } from "../../components/columns";
 import { cliIn, flag } from "../../components/commands";
-import { NameField } from "../../components/field";
+import { NameField, useForm } from "../../components/field";
 import { useSession } from "../../components/frame";
 import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
+import { dialog } from "../../components/opening";
 import { pageUrl } from "../../components/page-link";
 import { navigate, type Params } from "../../components/router";
 import { WorkflowButton } from "../../components/workflow";
@@ -42,7 +43,7 @@ export function Endpoints({ params: { tenant = "", workspace } }: { params: Para
       columns={columns()}
       empty={<NextStep hasModels={models?.length !== 0} />}
     >
-      <CreateEndpoint scope={scope} models={models} />
+      <CreateEndpoint scope={scope} hasModels={models?.length !== 0} />
     </ListFrame>
   );
 }
@@ -62,12 +63,12 @@ function NextStep({ hasModels }: { hasModels: boolean }) {
   );
 }
 
-function CreateEndpoint({ scope, models }: { scope: Scope; models: readonly Model[] | undefined }) {
-  const [name, setName] = useState("");
+const CreateEndpoint = dialog(({ scope, hasModels }: { scope: Scope; hasModels: boolean }) => {
+  const models = useModels();
+  const { form, bind } = useForm({ name: "", sku: "", network: "" });
+  const { name, sku, network } = form;
   const [chosenModel, setModel] = useState("");
-  const [sku, setSku] = useState("");
-  const [network, setNetwork] = useState("");
-  const [secret, setSecret] = useState(generateSecret);
+  const [secret] = useState(generateSecret);
   const model = chosenModel || (models?.[0]?.metadata.name ?? "");
   const endpoints = collection("model-endpoints", scope);
   const ref = `${endpoints}/${encodeURIComponent(name)}`;
@@ -88,19 +89,18 @@ function CreateEndpoint({ scope, models }: { scope: Scope; models: readonly Mode
       label={t.createEndpoint}
       kind="main"
       confirm={t.create}
-      blocked={models?.length === 0 && t.emptyCatalogue}
+      blocked={!hasModels && t.emptyCatalogue}
       requires={createPermission(endpoints)}
       disabledReason={name ? undefined : t.enterName}
       request={name && model ? request(recordOf(FIRST_KEY, secret)) : undefined}
       shownRequest={request(exampleRecord(FIRST_KEY))}
       equivalents={equivalents}
-      onOpen={() => (setName(""), setSecret(generateSecret()))}
       onDone={() => (rememberKey(ref, FIRST_KEY, secret, true), navigate(pageUrl(ref)))}
     >
-      <NameField maxLength={64} value={name} onValue={setName} placeholder="chat" hint={t.endpointNameHint} />
+      <NameField maxLength={64} {...bind("name")} placeholder="chat" hint={t.endpointNameHint} />
       <ModelSelect models={models} value={model} onValue={setModel} />
-      <SkuSelect tenant={scope.tenant} isOptional value={sku} onValue={setSku} />
-      <NetworkSelect scope={scope} empty={t.defaultNetwork} value={network} onValue={setNetwork} hint={t.endpointNetworkHint} />
+      <SkuSelect tenant={scope.tenant} isOptional {...bind("sku")} />
+      <NetworkSelect scope={scope} empty={t.defaultNetwork} {...bind("network")} hint={t.endpointNetworkHint} />
     </WorkflowButton>
   );
-}
+});

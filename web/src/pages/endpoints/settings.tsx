@@ -1,15 +1,15 @@
 // Changes the model, instance size and limits of an endpoint. The request names only the settings that the user changed.
 
 import { useState } from "preact/hooks";
-import { writePermission } from "../../api/dry-run";
 import { nameOf } from "../../api/path";
-import type { Model, ModelEndpoint, Serve } from "../../api/resource";
+import type { ModelEndpoint, Serve } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { cliIn, flag } from "../../components/commands";
 import { NumberField } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/endpoints";
-import { ModelSelect, SkuSelect } from "./choices";
+import { ModelSelect, SkuSelect, useModels } from "./choices";
 
 export const LIMITS = [
   { field: "contextTokens", option: "--context-tokens" },
@@ -20,8 +20,9 @@ export const LIMITS = [
 
 type Field = "model" | "sku" | (typeof LIMITS)[number]["field"];
 
-export function Settings({ view, models }: { view: ModelEndpoint; models: readonly Model[] | undefined }) {
+export const Settings = dialog(({ view }: { view: ModelEndpoint }) => {
   const { metadata, spec } = view;
+  const models = useModels();
   const [edits, setEdits] = useState<Partial<Record<Field, string>>>({});
   const stored = (field: Field) =>
     field === "model" || field === "sku" ? nameOf(spec[`${field}Ref`].resource) : String(spec[field] ?? "");
@@ -37,15 +38,13 @@ export function Settings({ view, models }: { view: ModelEndpoint; models: readon
   const flags = [flag("--model", model), flag("--sku", sku), ...LIMITS.map(({ field, option }) => flag(option, body[field]))];
   return (
     <WorkflowButton
+      view={view}
       label={t.settings}
-      blocked={Boolean(metadata.deletedAt) && t.errors.deleting}
       title={t.settingsTitle(metadata.name)}
       confirm={t.save}
-      requires={writePermission(metadata.ref)}
       disabledReason={isChanged ? undefined : t.nothingChanged}
       request={isChanged ? workflowRequest(metadata.ref, "serve", body) : undefined}
       equivalents={() => ({ rempart: cliIn(metadata, "model", "serve", metadata.name, ...flags) })}
-      onOpen={() => setEdits({})}
     >
       <p>{t.settingsHint}</p>
       <ModelSelect models={models} {...bind("model")} />
@@ -64,4 +63,4 @@ export function Settings({ view, models }: { view: ModelEndpoint; models: readon
       </div>
     </WorkflowButton>
   );
-}
+});

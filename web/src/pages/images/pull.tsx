@@ -5,12 +5,13 @@ import { create, createRequest, get } from "../../api/call";
 import { withSpec } from "../../api/change";
 import { createPermission } from "../../api/dry-run";
 import { asName, collection } from "../../api/path";
-import type { Body, Distribution, DistributionList, Image } from "../../api/resource";
+import type { Body, DistributionList, Image } from "../../api/resource";
 import { ChangeButton } from "../../components/action-buttons";
 import { ErrorNotice } from "../../components/button";
 import { cliIn, flag, terraform } from "../../components/commands";
-import { DialogButton, errorMessage } from "../../components/dialog";
-import { NameField, Select, TextField, type Binding } from "../../components/field";
+import { DialogButton, useRequired } from "../../components/dialog";
+import { NameField, Select, TextField, useForm, type Binding } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { t } from "../../locales/images";
 import { HardwareProfileField } from "../hardware-profile";
 import { ISO_ANNOTATIONS, ImageCard, hardwareAnnotations, osOf } from "./card";
@@ -29,25 +30,16 @@ const refreshOf = (interval: string) => (interval === "never" ? undefined : inte
 const pathOf = (url: string) => url.replace(/(\.(gz|xz|zstd?))?(\?.*)?$/i, "");
 const hostOf = (url = "") => url.split("/")[2] ?? "";
 
-export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }) {
-  const [offered, setOffered] = useState<Distribution[]>([]);
-  const [problem, setProblem] = useState<string>();
+export const Pull = dialog(({ tenant }: { tenant: string }) => {
+  const { value: catalogue, problem } = useRequired(() => get<DistributionList>("/providers/rempart.catalogue/v1/distributions"));
+  const offered = catalogue?.items ?? [];
+  const [position, setPosition] = useState(0);
   /** The chosen distribution, or none for a URL. */
-  const [chosen, setChosen] = useState<Distribution>();
+  const chosen = offered[position];
   const [typedName, setName] = useState<string>();
-  const [url, setUrl] = useState("");
-  const [checksum, setChecksum] = useState("");
+  const { form, bind } = useForm({ url: "", checksum: "", hardwareProfile: "", user: "", interval: "weekly" });
+  const { url, checksum, hardwareProfile, user, interval } = form;
   const [chosenFormat, setFormat] = useState<string>();
-  const [hardwareProfile, setHardwareProfile] = useState("");
-  const [user, setUser] = useState("");
-  const [interval, chooseInterval] = useState("weekly");
-  const load = () => {
-    setName(undefined);
-    void get<DistributionList>("/providers/rempart.catalogue/v1/distributions").then(
-      ({ items }) => (setOffered(items), setChosen(items[0])),
-      (error: unknown) => setProblem(errorMessage(error)),
-    );
-  };
   const name = typedName ?? chosen?.name ?? asName(pathOf(url).replace(/^.*\/|\.(qcow2|raw|img|iso)$/gi, ""));
   const format = chosenFormat ?? /\.(raw|iso)$/.exec(pathOf(url.trim()).toLowerCase())?.[1] ?? "qcow2";
   const isIso = format === "iso";
@@ -73,8 +65,6 @@ export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }
       kind="main"
       confirm={t.pull}
       requires={createPermission(images)}
-      onOpen={load}
-      onDone={onDone}
       snippets={{
         rempart: cliIn({ tenant }, "image", "pull", ...origin, `--name=${name}`, refresh && `--refresh=${refresh}`),
         requests: [createRequest(ref, body)],
@@ -85,45 +75,38 @@ export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }
       <ErrorNotice>{problem}</ErrorNotice>
       <fieldset class="cards">
         <legend>{t.distribution}</legend>
-        {offered.map((item) => (
+        {offered.map((item, at) => (
           <ImageCard
             key={item.name}
             title={osOf(item) ?? item.name}
             detail={hostOf(item.spec.source?.url)}
             checked={item === chosen}
-            onChange={() => setChosen(item)}
+            onChange={() => setPosition(at)}
           />
         ))}
-        <ImageCard title="URL" detail={t.otherImage} checked={!chosen} onChange={() => setChosen(undefined)} />
+        <ImageCard title="URL" detail={t.otherImage} checked={!chosen} onChange={() => setPosition(-1)} />
       </fieldset>
       {!chosen && (
         <>
-          <TextField label={t.imageUrl} hint={t.imageUrlHint} placeholder="https://" required value={url} onValue={setUrl} />
-          <TextField label={t.checksum} hint={t.checksumHint} required value={checksum} onValue={setChecksum} />
+          <TextField label={t.imageUrl} hint={t.imageUrlHint} placeholder="https://" required {...bind("url")} />
+          <TextField label={t.checksum} hint={t.checksumHint} required {...bind("checksum")} />
           <Select label={t.format} options={FORMATS} value={format} onValue={setFormat} />
-          <HardwareProfileField empty={t.defaultHardware} value={hardwareProfile} onValue={setHardwareProfile} />
+          <HardwareProfileField empty={t.defaultHardware} {...bind("hardwareProfile")} />
           {!isIso && (
-            <TextField
-              label={t.loginName}
-              hint={t.loginNameHint}
-              required
-              pattern="\w[\w.\-]{0,31}"
-              value={user}
-              onValue={setUser}
-            />
+            <TextField label={t.loginName} hint={t.loginNameHint} required pattern="\w[\w.\-]{0,31}" {...bind("user")} />
           )}
         </>
       )}
       <NameField value={name} onValue={setName} />
-      {canRefresh && <RefreshField value={interval} onValue={chooseInterval} />}
+      {canRefresh && <RefreshField {...bind("interval")} />}
     </DialogButton>
   );
-}
+});
 
 /** Looks for a new version of a downloaded image now, and changes its schedule. */
-export function Refresh({ view }: { view: Image }) {
+export const Refresh = dialog(({ view }: { view: Image }) => {
   const { name, tenant = "" } = view.metadata;
-  const [interval, chooseInterval] = useState("never");
+  const [interval, chooseInterval] = useState<string>(view.spec.source?.refresh ?? "never");
   const edit = (image: Image) => {
     const source = {
       ...image.spec.source,
@@ -139,7 +122,6 @@ export function Refresh({ view }: { view: Image }) {
       label={label}
       kind="quiet"
       title={`${label} · ${name}`}
-      onOpen={() => chooseInterval(view.spec.source?.refresh ?? "never")}
       edit={edit}
       rempart={cliIn({ tenant }, "image", "pull", name, `--refresh=${interval}`)}
       terraform=""
@@ -148,4 +130,4 @@ export function Refresh({ view }: { view: Image }) {
       {view.spec.source?.checksum.includes("://") && <RefreshField value={interval} onValue={chooseInterval} />}
     </ChangeButton>
   );
-}
+});

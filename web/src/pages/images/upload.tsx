@@ -1,7 +1,7 @@
 // Uploads a disk file or an ISO file as a new image, through a temporary volume.
 
 import { useState } from "preact/hooks";
-import { create, createRequest, find, problemOf, remove, listFirst } from "../../api/call";
+import { create, createRequest, find, orRemove, problemOf, remove, listFirst } from "../../api/call";
 import { createPermission } from "../../api/dry-run";
 import { apiPath, asName, collection } from "../../api/path";
 import { useLoaded } from "../../api/poll";
@@ -9,8 +9,10 @@ import type { Body, Workspace, ResourceWrite } from "../../api/resource";
 import { defaultOf, listSkus } from "../../api/skus";
 import { DialogButton } from "../../components/dialog";
 import { cliIn, command, createSnippets, flag, terraform, type Snippets } from "../../components/commands";
-import { Select, NameField } from "../../components/field";
+import { NameField, Select, useForm } from "../../components/field";
 import { DEFAULT_WORKSPACE } from "../../components/frame";
+import { dialog } from "../../components/opening";
+import { useLeaveGuard } from "../../components/router";
 import { t } from "../../locales/images";
 import { HardwareProfileField } from "../hardware-profile";
 import { ISO_ANNOTATIONS, hardwareAnnotations } from "./card";
@@ -23,12 +25,14 @@ const ISO_SIGNATURES = ["CD001", "BEA01"];
 const MAX_BYTES = 2 ** 31 - 1;
 
 /** Uploads a file and reports progress. */
-function send(path: string, file: File, onProgress: (progress: number) => void): Promise<void> {
+function send(path: string, file: File, signal: AbortSignal, onProgress: (progress: number) => void): Promise<void> {
   return new Promise((done, failed) => {
     const request = new XMLHttpRequest();
     request.open("PUT", path);
     request.setRequestHeader("x-rempart-web", "1");
     request.upload.onprogress = ({ loaded, total }) => onProgress(loaded / total);
+    signal.addEventListener("abort", () => request.abort());
+    request.onabort = () => failed(signal.reason);
     request.onerror = () => failed(new Error(t.unreachable));
     request.onload = () => {
       if (request.status < 300) return done();
@@ -52,7 +56,7 @@ async function inspect(file: File): Promise<{ format: string; sizeGB: number; is
 /** The temporary volume that receives an upload before it becomes an image. */
 interface UploadPlan {
   /** The workspace to create if the tenant has none. */
-  workspace: ResourceWrite[];
+  workspace: ResourceWrite | undefined;
   volume: ResourceWrite;
   /** The upload path, to which the digest must be appended. */
   content: string;
@@ -66,7 +70,7 @@ async function planUpload(tenant: string, file: File | undefined): Promise<Uploa
   const workspace = existing?.metadata.name ?? DEFAULT_WORKSPACE;
   const ref = `${collection("block-storages", { tenant, workspace })}/upload-${crypto.getRandomValues(new Uint32Array(2)).join("")}`;
   return {
-    workspace: existing ? [] : [{ ref: `${workspaces}/${workspace}`, body: { spec: {} } }],
+    workspace: existing ? undefined : { ref: `${workspaces}/${workspace}`, body: { spec: {} } },
     volume: { ref, body: { spec: { sizeGB, skuRef: { resource: `skus/${sku?.metadata.name}` } } } },
     content: `${apiPath(ref)}/content?format=${format}&encrypt=false&sha256=`,
   };
@@ -85,21 +89,23 @@ const imageFrom = (source: object, { cpuArchitecture, isIso, hardwareProfile }: 
 
 const imageOf = (volume: string, options: ImageOptions) => imageFrom({ blockStorageRef: { resource: volume } }, options);
 
-async function upload(tenant: string, name: string, options: ImageOptions, file: File, onProgress: (progress: number) => void) {
+async function upload(tenant: string, name: string, options: ImageOptions, file: File, signal: AbortSignal, onProgress: (progress: number) => void) {
   const image = `${collection("images", { tenant })}/${name}`;
   if (await find(image)) throw new Error(t.errors.nameTaken(name));
   if (!crypto.subtle) throw new Error(t.uploadNeedsTls);
   const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", await file.arrayBuffer()));
   const sha256 = [...digest].map((byte) => byte.toString(16).padStart(2, "0")).join("");
   const { workspace, volume, content } = await planUpload(tenant, file);
-  for (const { ref, body } of [...workspace, volume]) await create(ref, body);
-  try {
-    await send(content + sha256, file, onProgress);
-    await create(image, imageOf(volume.ref, options));
-  } catch (error) {
-    await remove(volume.ref).catch(() => {});
-    throw error;
-  }
+  const fill = async () => {
+    await create(volume.ref, volume.body);
+    await orRemove(volume.ref, signal, async () => {
+      await send(content + sha256, file, signal, onProgress);
+      signal.throwIfAborted();
+      await create(image, imageOf(volume.ref, options));
+    });
+  };
+  signal.throwIfAborted();
+  await (workspace ? create(workspace.ref, workspace.body).then(() => orRemove(workspace.ref, signal, fill)) : fill());
   await remove(volume.ref);
 }
 
@@ -110,28 +116,26 @@ const requests = (
   options: ImageOptions,
   file: string,
 ): Snippets["requests"] => [
-  ...createSnippets(...workspace, volume).requests,
+  ...createSnippets(...(workspace ? [workspace] : []), volume).requests,
   { method: "PUT", path: `${content}$(sha256sum < ${command(file)} | cut -c-64)`, file },
   createRequest(image, imageOf(volume.ref, options)),
   { method: "DELETE", path: apiPath(volume.ref) },
 ];
 
-export function Upload({ tenant }: { tenant: string }) {
-  const [name, setName] = useState("");
+export const Upload = dialog(({ tenant }: { tenant: string }) => {
+  const { form, set, bind } = useForm({ name: "", architecture: "amd64", hardwareProfile: "" });
+  const { name, architecture, hardwareProfile } = form;
   const [file, setFile] = useState<File>();
-  const [architecture, setArchitecture] = useState("amd64");
-  const [hardwareProfile, setHardwareProfile] = useState("");
   const [chosenType, setType] = useState<string>();
   const [progress, setProgress] = useState<number>();
-  const [plan, setPlan] = useState<UploadPlan>();
-  const load = (file: File | undefined) => void planUpload(tenant, file).then(setPlan, () => {});
+  const plan = useLoaded(() => planUpload(tenant, file), [file]);
+  useLeaveGuard(() => progress !== undefined);
   const images = collection("images", { tenant });
   const chosen = (input: HTMLInputElement) => {
     const file = input.files?.[0];
     setFile(file);
     setType(undefined);
-    load(file);
-    if (file && !name) setName(asName(file.name.replace(/\.(qcow2|raw|img|iso)$/i, "")));
+    if (file && !name) set({ name: asName(file.name.replace(/\.(qcow2|raw|img|iso)$/i, "")) });
   };
   const detected = useLoaded(() => file && inspect(file), [file]);
   const type = chosenType ?? (detected?.isIso ? "iso" : "disk");
@@ -146,21 +150,20 @@ export function Upload({ tenant }: { tenant: string }) {
       label={t.uploadImage}
       disabledReason={disabledReason}
       requires={createPermission(images)}
-      onOpen={() => load(file)}
       snippets={{
         // The CLI creates an ISO image only from a file that it recognises.
         ...((!isIso || detected?.isIso) && { rempart: cliIn({ tenant }, "image", "upload", sourceFile, ...flags) }),
         requests: plan ? requests(plan, `${images}/${shownName}`, options, sourceFile) : [],
         terraform: terraform("image", `${images}/${shownName}`, imageFrom({ sourceFile }, options)),
       }}
-      task={() => upload(tenant, name, options, file!, setProgress).finally(() => setProgress(undefined))}
+      task={({ signal }) => upload(tenant, name, options, file!, signal, setProgress).finally(() => setProgress(undefined))}
     >
       <label class="field">
         <span>{t.imageFile}</span>
         <input type="file" accept=".qcow2,.raw,.img,.iso" onChange={(event) => chosen(event.currentTarget)} />
         <small>{t.imageFileHint}</small>
       </label>
-      <NameField value={name} onValue={setName} />
+      <NameField {...bind("name")} />
       {detected?.format === "raw" && (
         <Select
           label={t.imageType}
@@ -170,9 +173,9 @@ export function Upload({ tenant }: { tenant: string }) {
           onValue={setType}
         />
       )}
-      <Select label={t.architecture} value={architecture} onValue={setArchitecture} options={["amd64", "arm64"]} />
-      <HardwareProfileField empty={t.defaultHardware} value={hardwareProfile} onValue={setHardwareProfile} />
+      <Select label={t.architecture} {...bind("architecture")} options={["amd64", "arm64"]} />
+      <HardwareProfileField empty={t.defaultHardware} {...bind("hardwareProfile")} />
       {progress !== undefined && <progress value={progress} max={1} aria-label={t.uploadImage} />}
     </DialogButton>
   );
-}
+});

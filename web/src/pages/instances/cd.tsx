@@ -1,15 +1,15 @@
 // The buttons that attach, change and eject the CDs of an instance.
 
 import { useState } from "preact/hooks";
-import { writePermission } from "../../api/dry-run";
 import { managerOf } from "../../api/managed";
 import type { Instance } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { RequestButton } from "../../components/action-buttons";
 import { ErrorNotice, type ButtonProps } from "../../components/button";
 import { cliIn } from "../../components/commands";
-import { useTask } from "../../components/dialog";
+import { useRequired } from "../../components/dialog";
 import { Select } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 import { listIsoNames } from "./catalogue";
@@ -36,26 +36,23 @@ export const CdButtons = (props: Props) =>
     </>
   );
 
-function AttachCd({ view, kind, drivers }: Props) {
+const AttachCd = dialog(({ view, kind, drivers }: Props) => {
   const { name, ref, tenant = "" } = view.metadata;
-  const [names, setNames] = useState<string[]>();
+  const { value: names, problem } = useRequired(() => listIsoNames(tenant));
   const [chosen, setChosen] = useState<string>();
-  const { problem, run } = useTask();
-  const load = () => listIsoNames(tenant).then(setNames);
   const [attach, change] = drivers ? [t.attachDriverCd, t.changeDriverCd] : [t.attachCd, t.changeCd];
   const image = chosen ?? DRIVER_IMAGES.find((item) => drivers && names?.includes(item)) ?? names?.[0];
   const isEmpty = names?.length === 0;
   return (
     <WorkflowButton
+      view={view}
       label={cdOf(view, drivers) ? change : attach}
       kind={kind}
       confirm={t.confirmAttachCd}
-      requires={writePermission(ref)}
       disabledReason={isEmpty ? t.noIsoImages : problem}
       request={image ? workflowRequest(ref, "attach-cd", { image, ...(drivers && { drivers }) }) : undefined}
       equivalents={() => ({ rempart: cliIn(view.metadata, "cd", "attach", name, imageArgument(image), drivers && "--drivers") })}
       renderPlan={() => null}
-      onOpen={() => (setChosen(undefined), void run(load))}
     >
       <ErrorNotice>{problem}</ErrorNotice>
       {isEmpty ? (
@@ -65,13 +62,13 @@ function AttachCd({ view, kind, drivers }: Props) {
       )}
     </WorkflowButton>
   );
-}
+});
 
 const EjectCd = ({ view, kind, drivers }: Props) => (
   <RequestButton
+    view={view}
     label={drivers ? t.ejectDriverCd : t.ejectCd}
     kind={kind}
-    requires={writePermission(view.metadata.ref)}
     request={workflowRequest(view.metadata.ref, "eject-cd", drivers ? { drivers } : {})}
     rempart={cliIn(view.metadata, "cd", "eject", view.metadata.name, drivers && "--drivers")}
   >

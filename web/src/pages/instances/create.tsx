@@ -155,6 +155,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
       }
       const { warnings = [] } = await runWorkflow({ ...request, body: sized });
       confirmRequest(request);
+      draft.forget();
       if (!(await keepKeys(tenant, launch, catalogue.keys, storesKeys))) warnings.push(t.keysNotStored);
       launchNotes.set(ref, { warnings, password: hasPassword ? password.text : undefined });
       navigate(`/t/${tenant}/w/${workspace}/instances/${name}${isIso(image) ? "/screen" : ""}`);

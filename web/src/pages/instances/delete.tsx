@@ -2,26 +2,23 @@
 
 import { useState } from "preact/hooks";
 import type { Instance, PlannedChange } from "../../api/resource";
+import { useResource } from "../../api/watch";
 import { ErrorNotice } from "../../components/button";
-import { useTask } from "../../components/dialog";
+import { useRequired } from "../../components/dialog";
+import { dialog } from "../../components/opening";
 import { DeleteWithParts, ResourceName, effectOf, type Preview } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 import { deleteEquivalents, deleteRequest, nicsOf, separateVolumes, volumesOf } from "./actions";
 
-export function Delete({ view, onDone }: { view: Instance; onDone: () => void }) {
-  const { name, ref } = view.metadata;
-  /** The volumes that the instance owned when the dialog was opened. Any other is kept by default, even if it is attached later. */
-  const [owned, setOwned] = useState<string[]>();
+export const Delete = dialog(({ view: opened, onDone }: { view: Instance; onDone: () => void }) => {
+  const { name, ref } = opened.metadata;
   const [ticks, setTicks] = useState<Record<string, boolean>>({});
-  const { problem, run } = useTask();
-  const load = () => {
-    setOwned(undefined);
-    setTicks({});
-    void run(async () => {
-      const separate = await separateVolumes(view);
-      setOwned(volumesOf(view).filter((volume) => !separate.includes(volume)));
-    });
-  };
+  /** The volumes that the instance owned when the dialog was opened. Any other is kept by default, even if it is attached later. */
+  const { value: owned, problem } = useRequired(async () => {
+    const separate = await separateVolumes(opened);
+    return volumesOf(opened).filter((volume) => !separate.includes(volume));
+  });
+  const view = useResource<Instance>(ref).view ?? opened;
   const volumes = volumesOf(view);
   const isSeparate = (part: string) => volumes.includes(part) && !owned?.includes(part);
   const isTicked = (part: string) => ticks[part] ?? !isSeparate(part);
@@ -73,11 +70,10 @@ export function Delete({ view, onDone }: { view: Instance; onDone: () => void })
       request={owned && deleteRequest(view, keep)}
       equivalents={(plan) => deleteEquivalents(view, plan)}
       renderPlan={renderPlan}
-      onOpen={load}
       onDone={onDone}
     >
       <p>{t.deleteInstanceHint}</p>
       <ErrorNotice>{problem}</ErrorNotice>
     </DeleteWithParts>
   );
-}
+});

@@ -48,7 +48,7 @@ export function Facts({ view, nics, publicAddresses, size, boot }: FactsProps) {
         </Fact>
       )}
       <Fact term={t.size}>
-        {size ? describeSize(size.spec) : nameOf(spec.skuRef.resource)} {!isManaged && <Resize view={view} size={size} />}
+        {size ? describeSize(size.spec) : nameOf(spec.skuRef.resource)} {!isManaged && <Resize view={view} />}
       </Fact>
       <Fact term={t.hardware}>
         {t.hardwareProfiles[hardwareProfileOf(view)]}

@@ -5,11 +5,13 @@ import { Problem, get, listFirstOrEmpty } from "../../api/call";
 import { withSpec } from "../../api/change";
 import { managerOf } from "../../api/managed";
 import { apiPath, collection, nameOf, resolve, type Scope } from "../../api/path";
+import { useLoaded } from "../../api/poll";
 import type { Nic, SecurityGroup } from "../../api/resource";
 import { DEFAULT_NETWORK } from "../../api/workflow";
-import { ChangeButton } from "../../components/action-buttons";
+import { EditButton } from "../../components/action-buttons";
 import { errorMessage } from "../../components/dialog";
 import { Checkbox } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { t } from "../../locales";
 import { AllowedTraffic } from "../networks/rules";
 
@@ -26,49 +28,31 @@ export function GroupPreview({ scope, name }: { scope: Scope; name: string }) {
   return typeof found === "string" ? <small>{found}</small> : <AllowedTraffic groups={[found]} />;
 }
 
-export function GroupsOf({ nic }: { nic: Nic }) {
-  const { tenant = "", workspace, name } = nic.metadata;
-  const scope = { tenant, workspace };
-  const groupsOf = ({ spec }: Nic) =>
-    (spec.securityGroupRefs ?? []).flatMap((item) => resolve(item, scope, "security-groups") ?? []);
-  const [offered, setOffered] = useState<string[]>([]);
-  // Track only the boxes changed here, so that concurrent changes to other groups are preserved.
+const scopeOf = ({ metadata: { tenant = "", workspace } }: Nic) => ({ tenant, workspace });
+const groupsOf = (nic: Nic) => (nic.spec.securityGroupRefs ?? []).flatMap((item) => resolve(item, scopeOf(nic), "security-groups") ?? []);
+
+export const GroupsOf = ({ nic }: { nic: Nic }) => (
+  <dd>
+    {groupsOf(nic).map(nameOf).join(", ") || t.none} {!managerOf(nic) && <EditGroups view={nic} />}
+  </dd>
+);
+
+const EditGroups = dialog(({ view }: { view: Nic }) => {
+  const offered = useLoaded(() => listFirstOrEmpty(collection("security-groups", scopeOf(view))), []) ?? [];
   const [ticks, setTicks] = useState<Record<string, boolean>>({});
-  const wanted = (current: Nic) =>
-    [...new Set([...groupsOf(current), ...Object.keys(ticks)])].filter((item) => ticks[item] ?? true);
-  const edit = (current: Nic) => withSpec(current, { securityGroupRefs: wanted(current).map((resource) => ({ resource })) });
-  const load = () => {
-    setTicks({});
-    void listFirstOrEmpty(collection("security-groups", scope)).then(
-      (all) => setOffered(all.map((item) => item.metadata.ref)),
-      () => {},
-    );
-  };
-  const names = groupsOf(nic).map(nameOf).join(", ") || t.none;
-  if (managerOf(nic)) return <dd>{names}</dd>;
+  const wanted = (now: Nic) => [...new Set([...groupsOf(now), ...Object.keys(ticks)])].filter((item) => ticks[item] ?? true);
+  const edit = (now: Nic) => withSpec(now, { securityGroupRefs: wanted(now).map((resource) => ({ resource })) });
   return (
-    <dd>
-      {names}{" "}
-      <ChangeButton
-        view={nic}
-        label={t.edit}
-        kind="quiet"
-        title={t.securityGroupsOf(name)}
-        confirm={t.save}
-        onOpen={load}
-        edit={edit}
-        warns
-      >
-        <p>{t.securityGroupsHint}</p>
-        {[...new Set([...groupsOf(nic), ...offered])].sort().map((group) => (
-          <Checkbox
-            key={group}
-            label={nameOf(group)}
-            checked={wanted(nic).includes(group)}
-            onValue={(ticked) => setTicks({ ...ticks, [group]: ticked })}
-          />
-        ))}
-      </ChangeButton>
-    </dd>
+    <EditButton view={view} label={t.edit} kind="quiet" title={t.securityGroupsOf(view.metadata.name)} edit={edit} warns>
+      <p>{t.securityGroupsHint}</p>
+      {[...new Set([...groupsOf(view), ...offered.map(({ metadata }) => metadata.ref)])].sort().map((group) => (
+        <Checkbox
+          key={group}
+          label={nameOf(group)}
+          checked={wanted(view).includes(group)}
+          onValue={(ticked) => setTicks({ ...ticks, [group]: ticked })}
+        />
+      ))}
+    </EditButton>
   );
-}
+});

@@ -2,11 +2,11 @@
 
 import { useState } from "preact/hooks";
 import { bodyOf } from "../../api/change";
-import { writePermission } from "../../api/dry-run";
 import type { Instance } from "../../api/resource";
-import { ChangeButton } from "../../components/action-buttons";
+import { EditButton } from "../../components/action-buttons";
 import { cliIn, flag } from "../../components/commands";
 import { Checkbox, Select } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { t } from "../../locales/tenant";
 import { isWindowsProfile, type HardwareProfile } from "../hardware-profile";
 
@@ -27,8 +27,8 @@ export const isWindows = (view: Instance) => isWindowsProfile(hardwareProfileOf(
 /** Returns whether the guest is Windows. In rescue mode, a Windows instance boots another system. */
 export const bootsWindows = (view: Instance) => isWindows(view) && !view.status?.rescue;
 
-export function ChangeHardware({ view }: { view: Instance }) {
-  const { name, ref, deletedAt } = view.metadata;
+export const ChangeHardware = dialog(({ view }: { view: Instance }) => {
+  const { name } = view.metadata;
   const current = hardwareProfileOf(view);
   const [profile, setProfile] = useState<string>(current);
   const [watchdog, setWatchdog] = useState(hasWatchdog(view));
@@ -39,19 +39,11 @@ export function ChangeHardware({ view }: { view: Instance }) {
   // The server refuses a change to or from the profiles for Windows.
   const choices: HardwareProfile[] = isWindows(view) ? ["windows", "windows-virtio"] : ["virtio", "compatible", "ignition"];
   return (
-    <ChangeButton
+    <EditButton
       view={view}
       label={t.changeHardware}
       kind="quiet"
       title={`${t.changeHardware} · ${name}`}
-      confirm={t.save}
-      blocked={deletedAt && t.errors.deleting}
-      requires={writePermission(ref)}
-      disabledReason={newProfile || newWatchdog ? undefined : t.sameHardware}
-      onOpen={() => {
-        setProfile(current);
-        setWatchdog(hasWatchdog(view));
-      }}
       edit={(latest) => bodyOf({ ...latest, extensions: { ...latest.extensions, ...changes } })}
       rempart={cliIn(view.metadata, "set-hardware", name, flag("--profile", newProfile), flag("--watchdog", newWatchdog))}
     >
@@ -67,6 +59,6 @@ export function ChangeHardware({ view }: { view: Instance }) {
         <Checkbox label={t.watchdog} hint={t.watchdogHint} checked={watchdog} onValue={setWatchdog} />
       )}
       {view.status?.powerState === "on" && <p>{t.hardwareRunningHint}</p>}
-    </ChangeButton>
+    </EditButton>
   );
-}
+});

@@ -1,7 +1,5 @@
 // The network interfaces of an instance. They can be attached while it runs, and detached while it is stopped.
 
-import { useState } from "preact/hooks";
-import { writePermission } from "../../api/dry-run";
 import { managerOf } from "../../api/managed";
 import { collection, metadataOf, resolve, type Scope } from "../../api/path";
 import type { Instance, NetworkOptions, Nic } from "../../api/resource";
@@ -10,8 +8,9 @@ import { RequestButton } from "../../components/action-buttons";
 import { GroupSelect, NetworkSelect } from "../../components/choices";
 import { nameColumn } from "../../components/columns";
 import { cliIn } from "../../components/commands";
-import { Checkbox, TextField } from "../../components/field";
+import { Checkbox, TextField, useForm } from "../../components/field";
 import { ResourceTable } from "../../components/listing";
+import { dialog } from "../../components/opening";
 import { ResourcePicker } from "../../components/resource-picker";
 import { Section } from "../../components/section";
 import { kindTitle } from "../../locales/kinds";
@@ -40,13 +39,10 @@ export function Nics({ view, nics, scope }: { view: Instance; nics: Nic[]; scope
   );
 }
 
-function AttachNic({ view, scope }: { view: Instance; scope: Scope }) {
-  const { name, ref, deletedAt } = view.metadata;
-  const [nic, setNic] = useState("");
-  const [network, setNetwork] = useState("");
-  const [group, setGroup] = useState("");
-  const [publicIp, setPublicIp] = useState(false);
-  const [addresses, setAddresses] = useState("");
+const AttachNic = dialog(({ view, scope }: { view: Instance; scope: Scope }) => {
+  const { name, ref } = view.metadata;
+  const { form, bind, tick } = useForm({ nic: "", network: "", group: "", publicIp: false, addresses: "" });
+  const { nic, network, group, publicIp, addresses } = form;
   const options: NetworkOptions = {
     ...(network && { name: network }),
     ...(group && { securityGroups: [group] }),
@@ -55,12 +51,10 @@ function AttachNic({ view, scope }: { view: Instance; scope: Scope }) {
   };
   return (
     <RequestButton
+      view={view}
       label={t.attachNic}
-      blocked={deletedAt ? t.errors.deleting : false}
       title={t.attachNicTitle(name)}
       confirm={t.attach}
-      requires={writePermission(ref)}
-      onOpen={() => setNic("")}
       request={workflowRequest(ref, "attach-nic", nic ? { nic } : { network: options })}
       rempart={cliIn(scope, "nic", "attach", name, ...(nic ? [nic] : networkFlags(options)))}
     >
@@ -68,32 +62,31 @@ function AttachNic({ view, scope }: { view: Instance; scope: Scope }) {
         label={t.existingNic}
         collection={collection("nics", scope)}
         filter={({ status }) => !NETWORK_SERVICES.includes(metadataOf(status.owner ?? "").kind)}
-        value={nic}
-        onValue={setNic}
+        {...bind("nic")}
         hint={t.existingNicHint}
       />
       {!nic && (
         <>
-          <NetworkSelect scope={scope} empty={t.automatic} value={network} onValue={setNetwork} />
-          <TextField label={t.nicAddresses} hint={t.nicAddressesHint} placeholder={t.automatic} value={addresses} onValue={setAddresses} />
-          <GroupSelect scope={scope} empty={t.automatic} value={group} onValue={setGroup} />
-          <Checkbox label={t.publicIp} checked={publicIp} onValue={setPublicIp} hint={t.publicIpHint} />
+          <NetworkSelect scope={scope} empty={t.automatic} {...bind("network")} />
+          <TextField label={t.nicAddresses} hint={t.nicAddressesHint} placeholder={t.automatic} {...bind("addresses")} />
+          <GroupSelect scope={scope} empty={t.automatic} {...bind("group")} />
+          <Checkbox label={t.publicIp} {...tick("publicIp")} hint={t.publicIpHint} />
         </>
       )}
       <p>{t.attachNicHint}</p>
     </RequestButton>
   );
-}
+});
 
 function DetachNic({ view, nic }: { view: Instance; nic: string }) {
-  const { name, ref, deletedAt } = view.metadata;
+  const { name, ref } = view.metadata;
   return (
     <RequestButton
+      view={view}
       label={t.detach}
       kind="quiet"
-      blocked={deletedAt ? t.errors.deleting : view.status.powerState === "on" && t.stopFirst}
+      blocked={view.status.powerState === "on" && t.stopFirst}
       title={t.detachTitle(nic, name)}
-      requires={writePermission(ref)}
       request={workflowRequest(ref, "detach-nic", { nic })}
       rempart={cliIn(view.metadata, "nic", "detach", name, nic)}
     >

@@ -1,12 +1,11 @@
 // Reinstalls an instance on a new boot volume.
 
-import { useState } from "preact/hooks";
-import { writePermission } from "../../api/dry-run";
 import { useLoaded } from "../../api/poll";
 import type { Instance } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { cliIn, flag } from "../../components/commands";
-import { Select, TextArea, type Binding } from "../../components/field";
+import { Select, TextArea, useForm, type Binding } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { deletionBlocker } from "../../components/resource";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
@@ -16,39 +15,36 @@ import { isWindows } from "./hardware";
 import { KeyFields, NO_KEYS, keyFlags, keyOptions, privateKeyError } from "./keys";
 import { imageArgument } from "./launch";
 
-export function Rebuild({ view }: { view: Instance }) {
+export const Rebuild = dialog(({ view }: { view: Instance }) => {
   const { name, ref, tenant = "" } = view.metadata;
-  const [image, setImage] = useState("");
-  const [keys, setKeys] = useState(NO_KEYS);
-  const [userData, setUserData] = useState("");
+  const { form, bind } = useForm({ image: "", keys: NO_KEYS, userData: "" });
+  const { image, keys, userData } = form;
   const body = { ...(image && { image }), ...keyOptions(keys), ...(userData && { userData }) };
   const keyError = privateKeyError(keys.pasted);
   const flags = [flag("--image", imageArgument(image)), ...keyFlags(body), userData !== "" && "--user-data=user-data"];
   return (
     <WorkflowButton
+      view={view}
       label={t.rebuild}
       blocked={deletionBlocker(view)}
       title={t.rebuildTitle(name)}
       danger
       typed={name}
-      requires={writePermission(ref)}
       disabledReason={keyError}
       request={keyError ? undefined : workflowRequest(ref, "rebuild", body)}
       equivalents={() => ({ rempart: cliIn(view.metadata, "rebuild", name, ...flags) })}
-      onOpen={() => (setImage(""), setKeys(NO_KEYS), setUserData(""))}
     >
       <p>{t.rebuildHint}</p>
-      <ImageSelect tenant={tenant} value={image} onValue={setImage} />
+      <ImageSelect tenant={tenant} {...bind("image")} />
       <details>
         <summary>{t.advancedOptions}</summary>
         <div class="columns">
           <div>
             <p>{t.rebuildLoginHint}</p>
-            <KeyFields tenant={tenant} hint={isWindows(view) ? t.windowsKeysHint : t.sshKeysHint} value={keys} onValue={setKeys} />
+            <KeyFields tenant={tenant} hint={isWindows(view) ? t.windowsKeysHint : t.sshKeysHint} {...bind("keys")} />
             <TextArea
               label={t.userData}
-              value={userData}
-              onValue={setUserData}
+              {...bind("userData")}
               placeholder="#cloud-config"
               hint={isWindows(view) ? t.windowsUserDataHint : t.userDataHint}
             />
@@ -57,7 +53,7 @@ export function Rebuild({ view }: { view: Instance }) {
       </details>
     </WorkflowButton>
   );
-}
+});
 
 function ImageSelect({ tenant, ...field }: Binding & { tenant: string }) {
   const images = useLoaded(() => listImages(tenant), []) ?? [];

@@ -1,13 +1,13 @@
 // Rescue mode, in which an instance boots an ISO image instead of its own system.
 
 import { useState } from "preact/hooks";
-import { writePermission } from "../../api/dry-run";
 import type { Instance } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { ErrorNotice } from "../../components/button";
 import { cliIn, flag } from "../../components/commands";
-import { useTask } from "../../components/dialog";
+import { useRequired } from "../../components/dialog";
 import { Select } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 import { uploadBlocker } from "./actions";
@@ -20,13 +20,11 @@ import { imageArgument } from "./launch";
 /** The names of the default image. No other image is preselected, because an unattended installer could erase the volumes. */
 const DEFAULT_IMAGES = ["rescue", "public/rescue"];
 
-export function Rescue({ view }: { view: Instance }) {
-  const { name, ref, tenant = "", deletedAt } = view.metadata;
-  const [names, setNames] = useState<string[]>();
+export const Rescue = dialog(({ view }: { view: Instance }) => {
+  const { name, ref, tenant = "" } = view.metadata;
+  const { value: names, problem } = useRequired(() => listIsoNames(tenant));
   const [chosen, setChosen] = useState("");
   const [keys, setKeys] = useState(NO_KEYS);
-  const { problem, run } = useTask();
-  const load = () => listIsoNames(tenant).then(setNames);
   const defaultImage = DEFAULT_IMAGES.find((item) => names?.includes(item));
   const image = chosen || defaultImage || "";
   const body = { image, ...keyOptions(keys) };
@@ -35,15 +33,14 @@ export function Rescue({ view }: { view: Instance }) {
   const inputError = image ? privateKeyError(keys.pasted) : t.chooseIsoImage;
   return (
     <WorkflowButton
+      view={view}
       label={t.rescue}
       title={t.rescueTitle(name)}
       confirm={t.enterRescue}
-      blocked={deletedAt ? t.errors.deleting : uploadBlocker(view)}
-      requires={writePermission(ref)}
+      blocked={uploadBlocker(view)}
       disabledReason={isEmpty ? t.noIsoImages : (problem ?? inputError)}
       request={inputError ? undefined : workflowRequest(ref, "rescue", body)}
       equivalents={() => ({ rempart: cliIn(view.metadata, "rescue", name, ...flags) })}
-      onOpen={() => (setChosen(""), setKeys(NO_KEYS), void run(load))}
     >
       <p>{t.rescueHint}</p>
       {view.status?.powerState === "on" && <p>{isWindows(view) ? t.windowsRescueRunningHint : t.rescueRunningHint}</p>}
@@ -65,7 +62,7 @@ export function Rescue({ view }: { view: Instance }) {
       )}
     </WorkflowButton>
   );
-}
+});
 
 /** Returns whether the server's explanation would only repeat `RescueNotice`. */
 export const onlyReportsRescue = ({ metadata, status }: Instance) =>
@@ -82,8 +79,8 @@ export function RescueNotice({ view }: { view: Instance }) {
         <b>{t.rescueNotice}</b> {t.rescueNoticeHint(rescue.image)}
       </p>
       <WorkflowButton
+        view={view}
         label={t.leaveRescue}
-        requires={writePermission(ref)}
         request={workflowRequest(ref, "unrescue", {})}
         equivalents={() => ({ rempart: cliIn(view.metadata, "unrescue", name) })}
       >

@@ -1,7 +1,7 @@
 // Changes the size of an instance. The server shuts a running guest down and starts it again.
 
 import { useState } from "preact/hooks";
-import { listFirst } from "../../api/call";
+import { find, listFirst } from "../../api/call";
 import { actionPath, nameOf, skusOf } from "../../api/path";
 import { useLoaded } from "../../api/poll";
 import type { Instance, Sku, Usages } from "../../api/resource";
@@ -9,22 +9,24 @@ import { workflowRequest } from "../../api/workflow";
 import { RequestButton } from "../../components/action-buttons";
 import { cliIn } from "../../components/commands";
 import type { Binding } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { t } from "../../locales/tenant";
 import { usePrices } from "../price";
 import { useUsage } from "../quota";
 import { Sizes, smallestFirst } from "./sizes";
 
-/** `size` is the resolved SKU. The instance's reference to it may omit `seca.` or differ in case. */
-export function Resize({ view, size }: { view: Instance; size: Sku | undefined }) {
-  const { name, ref, tenant = "", deletedAt } = view.metadata;
+export const Resize = dialog(({ view }: { view: Instance }) => {
+  const { name, ref, tenant = "" } = view.metadata;
+  // The reference may omit `seca.` or differ in case, which the server resolves.
+  const size = useLoaded(() => find<Sku>(`${skusOf("instances", { tenant })}/${nameOf(view.spec.skuRef.resource)}`), []);
   const now = size?.metadata.name ?? nameOf(view.spec.skuRef.resource);
   const [chosen, setSku] = useState<string>();
   const sku = chosen ?? now;
   return (
     <RequestButton
+      view={view}
       label={t.resize}
       kind="quiet"
-      blocked={deletedAt ? t.errors.deleting : false}
       requires={{ method: "POST", path: actionPath(ref, "resize") }}
       title={t.resizeTitle(name)}
       disabledReason={sku === now ? t.sameSize : undefined}
@@ -36,7 +38,7 @@ export function Resize({ view, size }: { view: Instance; size: Sku | undefined }
       {view.status.powerState === "on" && <p>{t.resizeRunningHint}</p>}
     </RequestButton>
   );
-}
+});
 
 function SizeOptions({ tenant, now, value, onValue }: Binding & { tenant: string; now: string }) {
   const usage = useUsage(tenant);

@@ -7,12 +7,13 @@ import type { Backup, Restore } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { command, scopeFlags } from "../../components/commands";
 import { Checkbox } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { ResourcePicker } from "../../components/resource-picker";
 import { navigate } from "../../components/router";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 
-export function RestoreInPlace({ view, blocked }: { view: Backup; blocked: string | false }) {
+export const RestoreInPlace = dialog(({ view, blocked }: { view: Backup; blocked: string | false }) => {
   const { name: backup, tenant = "", workspace } = view.metadata;
   const instances = collection("instances", { tenant, workspace });
   // The source's name is only a suggestion: the server decides whether the backup belongs to an instance.
@@ -35,7 +36,6 @@ export function RestoreInPlace({ view, blocked }: { view: Backup; blocked: strin
       requires={writePermission(`${instances}/${source}`)}
       request={isNamed ? workflowRequest(`${instances}/${name}`, "restore", body) : undefined}
       equivalents={() => ({ rempart: command("rempart", "backup", "restore", backup, name, ...flags) })}
-      onOpen={() => (setName(source), setKeepVolumes(false))}
       onDone={() => navigate(`/t/${tenant}/w/${workspace}/instances/${name}`)}
     >
       <p>{t.restoreInPlaceHint}</p>
@@ -43,4 +43,4 @@ export function RestoreInPlace({ view, blocked }: { view: Backup; blocked: strin
       <Checkbox label={t.keepReplacedVolumes} hint={t.keepReplacedVolumesHint} checked={keepVolumes} onValue={setKeepVolumes} />
     </WorkflowButton>
   );
-}
+});

@@ -8,24 +8,22 @@ import type { Backup, Restore } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { GroupSelect, NameSelect, NetworkSelect } from "../../components/choices";
 import { cliIn, flag } from "../../components/commands";
-import { Checkbox, NameField } from "../../components/field";
+import { Checkbox, NameField, useForm } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { navigate } from "../../components/router";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 import { createInstancePermission } from "./actions";
 import { networkFlags } from "./launch";
 
-export function RestoreInstance({ view, blocked }: { view: Backup; blocked: string | false }) {
+export const RestoreInstance = dialog(({ view, blocked }: { view: Backup; blocked: string | false }) => {
   const { name: backup, tenant = "", workspace: origin = "" } = view.metadata;
   const [typed, setName] = useState<string>();
   const [workspace, setWorkspace] = useState(origin);
-  const [openings, setOpenings] = useState(0);
-  const proposed = useFreeName(collection("instances", { tenant, workspace }), view.status.instance?.name ?? "", openings);
+  const proposed = useFreeName(collection("instances", { tenant, workspace }), view.status.instance?.name ?? "");
   const name = typed ?? proposed;
-  const [sku, setSku] = useState("");
-  const [network, setNetwork] = useState("");
-  const [group, setGroup] = useState("");
-  const [start, setStart] = useState(false);
+  const { form, set, bind, tick } = useForm({ sku: "", network: "", group: "", start: false });
+  const { sku, network, group, start } = form;
   const scope = { tenant, workspace };
   const body: Restore = {
     backup,
@@ -54,7 +52,6 @@ export function RestoreInstance({ view, blocked }: { view: Backup; blocked: stri
       equivalents={() => ({
         rempart: cliIn(view.metadata, "backup", "restore", backup, name, ...flags),
       })}
-      onOpen={() => (setName(undefined), setOpenings(openings + 1))}
       onDone={() => navigate(`/t/${tenant}/w/${workspace}/instances/${name}`)}
     >
       <p>{t.restoreInstanceHint}</p>
@@ -63,35 +60,28 @@ export function RestoreInstance({ view, blocked }: { view: Backup; blocked: stri
         label={t.workspace}
         collection={collection("workspaces", { tenant })}
         value={workspace}
-        onValue={(name) => (setWorkspace(name), setNetwork(""), setGroup(""))}
+        onValue={(name) => (setWorkspace(name), set({ network: "", group: "" }))}
       />
-      <Checkbox label={t.startAfterRestore} checked={start} onValue={setStart} />
+      <Checkbox label={t.startAfterRestore} {...tick("start")} />
       <details>
         <summary>{t.advancedOptions}</summary>
         <div class="columns">
-          <NameSelect
-            empty={t.sameAsBackup}
-            label={t.size}
-            collection={skusOf("instances", scope)}
-            value={sku}
-            onValue={setSku}
-          />
-          <NetworkSelect scope={scope} empty={t.sameAsBackup} value={network} onValue={setNetwork} />
-          <GroupSelect scope={scope} empty={t.sameAsBackup} value={group} onValue={setGroup} />
+          <NameSelect empty={t.sameAsBackup} label={t.size} collection={skusOf("instances", scope)} {...bind("sku")} />
+          <NetworkSelect scope={scope} empty={t.sameAsBackup} {...bind("network")} />
+          <GroupSelect scope={scope} empty={t.sameAsBackup} {...bind("group")} />
         </div>
       </details>
     </WorkflowButton>
   );
-}
+});
 
-/** Returns `original`, or a variant of it if an instance has that name. It is looked up at each opening, and is empty meanwhile. */
-function useFreeName(instances: string, original: string, openings: number): string {
-  const key = `${instances} ${openings}`;
+/** Returns `original`, or a variant of it if an instance has that name. It is empty until that is known. */
+function useFreeName(instances: string, original: string): string {
   const search = async () => {
     const names = [original, `${original}-restored`, ...[2, 3, 4, 5].map((count) => `${original}-restored-${count}`)];
     for (const name of names) if (!(await find(`${instances}/${name}`))) return name;
     return "";
   };
-  const found = useLoaded(async () => (openings ? { key, name: await search().catch(() => original) } : undefined), [key]);
-  return found?.key === key ? found.name : "";
+  const found = useLoaded(async () => ({ instances, name: await search().catch(() => original) }), [instances]);
+  return found?.instances === instances ? found.name : "";
 }

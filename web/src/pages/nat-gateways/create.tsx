@@ -7,7 +7,8 @@ import type { CreateNatGateway, PublicIp } from "../../api/resource";
 import { DEFAULT_NETWORK, workflowRequest } from "../../api/workflow";
 import { GroupSelect, NameChoices, useNames } from "../../components/choices";
 import { cliIn, flag } from "../../components/commands";
-import { NameField, Select } from "../../components/field";
+import { NameField, Select, useForm } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { pageUrl } from "../../components/page-link";
 import { ResourcePicker } from "../../components/resource-picker";
 import { navigate } from "../../components/router";
@@ -23,12 +24,11 @@ const flagsOf = ({ network, subnets, publicIp, securityGroup }: CreateNatGateway
   flag("--security-group", securityGroup),
 ];
 
-export function CreateGateway({ scope }: { scope: Scope }) {
-  const [name, setName] = useState("");
+export const CreateGateway = dialog(({ scope }: { scope: Scope }) => {
+  const { form, bind } = useForm({ name: "", publicIp: "", securityGroup: "" });
+  const { name, publicIp, securityGroup } = form;
   const [chosenNetwork, setNetwork] = useState<string>();
   const [chosenSubnets, setSubnets] = useState<string[]>();
-  const [publicIp, setPublicIp] = useState("");
-  const [securityGroup, setSecurityGroup] = useState("");
   const networks = useNames(collection("networks", scope));
   const network = chosenNetwork ?? networks.find((other) => other === DEFAULT_NETWORK) ?? networks[0] ?? DEFAULT_NETWORK;
   const subnetCollection = `${collection("networks", scope)}/${network}/subnets`;
@@ -49,7 +49,7 @@ export function CreateGateway({ scope }: { scope: Scope }) {
       equivalents={() => ({ rempart: cliIn(scope, "nat-gateway", "create", name, ...flagsOf(body)) })}
       onDone={() => navigate(pageUrl(ref))}
     >
-      <NameField value={name} onValue={setName} />
+      <NameField {...bind("name")} />
       <Select
         label={t.network}
         options={networks}
@@ -62,18 +62,11 @@ export function CreateGateway({ scope }: { scope: Scope }) {
         label={t.existingPublicIp}
         collection={collection("public-ips", scope)}
         filter={({ metadata, status }) => !status.attachedTo && !metadata.deletedAt}
-        value={publicIp}
-        onValue={setPublicIp}
+        {...bind("publicIp")}
         hint={t.existingPublicIpHint}
       />
-      <GroupSelect
-        scope={scope}
-        empty={t.noSecurityGroup}
-        value={securityGroup}
-        onValue={setSecurityGroup}
-        hint={t.securityGroupHint}
-      />
+      <GroupSelect scope={scope} empty={t.noSecurityGroup} {...bind("securityGroup")} hint={t.securityGroupHint} />
       <RemainingQuota tenant={scope.tenant} wanted={{ natGateways: 1, publicIps: Number(!publicIp) }} />
     </WorkflowButton>
   );
-}
+});

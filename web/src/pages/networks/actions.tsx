@@ -1,6 +1,5 @@
 // Creates and deletes a network with its subnet, route table and internet gateway.
 
-import { useState } from "preact/hooks";
 import { find } from "../../api/call";
 import { createPermission } from "../../api/dry-run";
 import { collection, skusOf, tenantRef, type Scope } from "../../api/path";
@@ -11,19 +10,18 @@ import { workflowRequest } from "../../api/workflow";
 import { RequestButton } from "../../components/action-buttons";
 import { NameSelect } from "../../components/choices";
 import { cliIn, flag } from "../../components/commands";
-import { NameField, Select, TextField } from "../../components/field";
+import { NameField, Select, TextField, useForm } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { DeleteWithParts } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 
 type Tenant = Resource<unknown, { providerNetworks?: ProviderNetworkOffer[] }>;
 
-export function NewNetwork({ scope }: { scope: Scope }) {
-  const [name, setName] = useState("");
-  const [block, setBlock] = useState("");
-  const [providerNetwork, setProviderNetwork] = useState("");
+export const NewNetwork = dialog(({ scope }: { scope: Scope }) => {
+  const { form, bind } = useForm({ name: "", block: "", providerNetwork: "", sku: "" });
+  const { name, block, providerNetwork, sku } = form;
   const cidr = providerNetwork ? "" : block;
   const offers = useLoaded(() => find<Tenant>(tenantRef(scope.tenant)).catch(() => undefined), [scope.tenant])?.status?.providerNetworks;
-  const [sku, setSku] = useState("");
   const networks = collection("networks", scope);
   const shown = name || "back";
   return (
@@ -38,28 +36,21 @@ export function NewNetwork({ scope }: { scope: Scope }) {
       })}
       rempart={cliIn(scope, "create", "network", shown, flag("--cidr", cidr), flag("--provider-network", providerNetwork), flag("--sku", sku))}
     >
-      <NameField value={name} onValue={setName} hint={t.createNetworkHint} />
+      <NameField {...bind("name")} hint={t.createNetworkHint} />
       {offers && (
         <Select
           label={t.providerNetwork}
           hint={t.providerNetworkHint}
           empty={t.notBridged}
           options={offers.map((offer) => offer.name)}
-          value={providerNetwork}
-          onValue={setProviderNetwork}
+          {...bind("providerNetwork")}
         />
       )}
-      {!providerNetwork && <TextField label={t.ipv4Range} value={block} onValue={setBlock} placeholder={t.automatic} hint={t.ipv4RangeHint} />}
-      <NameSelect
-        label={t.networkClass}
-        collection={skusOf("networks", scope)}
-        empty={t.automatic}
-        value={sku}
-        onValue={setSku}
-      />
+      {!providerNetwork && <TextField label={t.ipv4Range} {...bind("block")} placeholder={t.automatic} hint={t.ipv4RangeHint} />}
+      <NameSelect label={t.networkClass} collection={skusOf("networks", scope)} empty={t.automatic} {...bind("sku")} />
     </RequestButton>
   );
-}
+});
 
 export const RemoveNetwork = ({ view }: { view: Network }) => (
   <DeleteWithParts view={view}>

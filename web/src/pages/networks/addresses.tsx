@@ -14,6 +14,7 @@ import { Select, NameField } from "../../components/field";
 import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
 import { RowActions } from "../../components/managed";
+import { dialog } from "../../components/opening";
 import { KindAndLink } from "../../components/page-link";
 import type { Params } from "../../components/router";
 import { DeleteButton } from "../../components/resource";
@@ -57,7 +58,7 @@ export function Addresses({ params }: { params: Params }) {
   );
 }
 
-function NewAddress({ tenant, workspace }: { tenant: string; workspace: string | undefined }) {
+const NewAddress = dialog(({ tenant, workspace }: { tenant: string; workspace: string | undefined }) => {
   const [name, setName] = useState("");
   const [version, setVersion] = useState("IPv4");
   const ref = `${collection("public-ips", { tenant, workspace })}/${name || "web"}`;
@@ -76,7 +77,7 @@ function NewAddress({ tenant, workspace }: { tenant: string; workspace: string |
       <PublicIpCost version={version} />
     </CreateButton>
   );
-}
+});
 
 /** Returns the dialog props that move a public IP to an instance's primary NIC, or detach it. */
 function moveProps(view: PublicIp, instance?: string) {
@@ -92,18 +93,13 @@ function moveProps(view: PublicIp, instance?: string) {
   };
 }
 
-function Move({ view }: { view: PublicIp }) {
+const Move = dialog(({ view }: { view: PublicIp }) => {
   const { tenant = "", workspace } = view.metadata;
   const { attachedTo, ipAddress } = view.status;
   const [instance, setInstance] = useState("");
   const label = attachedTo ? t.move : t.attach;
   return (
-    <RequestButton
-      {...moveProps(view, instance || "web-1")}
-      label={label}
-      title={`${label} ${ipAddress}`}
-      onOpen={() => setInstance("")}
-    >
+    <RequestButton {...moveProps(view, instance || "web-1")} label={label} title={`${label} ${ipAddress}`}>
       <ResourcePicker<Instance>
         label={t.instance}
         collection={collection("instances", { tenant, workspace })}
@@ -116,7 +112,7 @@ function Move({ view }: { view: PublicIp }) {
       />
     </RequestButton>
   );
-}
+});
 
 function Detach({ view }: { view: PublicIp }) {
   return (

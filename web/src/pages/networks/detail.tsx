@@ -80,7 +80,7 @@ function RouteTable({ table, subnets, scope }: { table: RoutingTable; subnets: S
     { title: t.state, cell: ({ status }) => <State view={{ metadata: table.metadata, spec: {}, status }} /> },
     actionsColumn((route) => (
       <div class="row end">
-        <ChangeTarget table={table} route={route} scope={scope} />
+        <ChangeTarget view={table} route={route} scope={scope} />
         <RemoveRoute table={table} route={route} />
       </div>
     )),

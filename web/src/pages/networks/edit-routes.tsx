@@ -1,12 +1,12 @@
 // The dialogs that add, change and remove one route, through the workflow `edit-routes`.
 
 import { useState } from "preact/hooks";
-import { writePermission } from "../../api/dry-run";
 import { collection, nameOf, resolve, siblings, type Scope } from "../../api/path";
 import type { Route, RoutingTable } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { command, flag, scopeFlags } from "../../components/commands";
 import { LiteralField, Select, type Binding } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { ResourcePicker } from "../../components/resource-picker";
 import { WorkflowButton, type WorkflowButtonProps } from "../../components/workflow";
 import { t } from "../../locales/routing";
@@ -64,8 +64,8 @@ function TargetFields({ scope, value, onValue }: Binding<Target> & { scope: Scop
   );
 }
 
-type EditProps = Omit<WorkflowButtonProps, "request" | "requires" | "equivalents"> & {
-  table: RoutingTable;
+type EditProps = Omit<WorkflowButtonProps, "request" | "equivalents"> & {
+  view: RoutingTable;
   destination: string;
   /** Whether the existing route to the destination is removed first. */
   removes?: boolean;
@@ -73,35 +73,34 @@ type EditProps = Omit<WorkflowButtonProps, "request" | "requires" | "equivalents
   via?: string;
 };
 
-function EditButton({ table: { metadata }, destination, removes, via, ...props }: EditProps) {
+const RouteButton = dialog(({ view, destination, removes, via, ...props }: EditProps) => {
+  const { metadata } = view;
   const network = siblings(siblings(metadata.ref));
   const body = { table: metadata.name, ...(removes && { remove: [destination] }), ...(via && { add: [{ destination, via }] }) };
   const flags = [flag("--via", via), Boolean(via) && removes && "--replace", flag("--table", metadata.name), ...scopeFlags(metadata)];
   const verb = via ? "add-route" : "remove-route";
   return (
     <WorkflowButton
+      view={view}
       {...props}
-      blocked={Boolean(metadata.deletedAt) && t.errors.deleting}
-      requires={writePermission(metadata.ref)}
       request={props.disabledReason ? undefined : workflowRequest(network, "edit-routes", body)}
       equivalents={() => ({ rempart: command("rempart", "network", verb, nameOf(network), destination, ...flags) })}
     />
   );
-}
+});
 
-export function AddRoute({ table, scope }: { table: RoutingTable; scope: Scope }) {
+export const AddRoute = dialog(({ table, scope }: { table: RoutingTable; scope: Scope }) => {
   const [destination, setDestination] = useState("");
   const [target, setTarget] = useState(NO_TARGET);
   const via = viaOf(target);
   return (
-    <EditButton
-      table={table}
+    <RouteButton
+      view={table}
       destination={destination.trim()}
       via={via}
       label={t.addRoute}
       title={t.addRouteTitle(table.metadata.name)}
       disabledReason={destination.trim() && via ? undefined : t.enterRoute}
-      onOpen={() => (setDestination(""), setTarget(NO_TARGET))}
     >
       <LiteralField
         label={t.destination}
@@ -112,17 +111,17 @@ export function AddRoute({ table, scope }: { table: RoutingTable; scope: Scope }
         hint={t.destinationHint}
       />
       <TargetFields scope={scope} value={target} onValue={setTarget} />
-    </EditButton>
+    </RouteButton>
   );
-}
+});
 
-export function ChangeTarget({ table, route, scope }: { table: RoutingTable; route: Route; scope: Scope }) {
+export const ChangeTarget = dialog(({ view: table, route, scope }: { view: RoutingTable; route: Route; scope: Scope }) => {
   const stored = targetOf(route, scope);
   const [target, setTarget] = useState(stored);
   const via = viaOf(target);
   return (
-    <EditButton
-      table={table}
+    <RouteButton
+      view={table}
       destination={route.destinationCidrBlock}
       removes
       via={via}
@@ -131,17 +130,16 @@ export function ChangeTarget({ table, route, scope }: { table: RoutingTable; rou
       title={t.changeTargetTitle(route.destinationCidrBlock)}
       confirm={t.save}
       disabledReason={via && via !== viaOf(stored) ? undefined : t.chooseOtherTarget}
-      onOpen={() => setTarget(stored)}
     >
       <p>{t.changeTargetHint}</p>
       <TargetFields scope={scope} value={target} onValue={setTarget} />
-    </EditButton>
+    </RouteButton>
   );
-}
+});
 
 export const RemoveRoute = ({ table, route }: { table: RoutingTable; route: Route }) => (
-  <EditButton
-    table={table}
+  <RouteButton
+    view={table}
     destination={route.destinationCidrBlock}
     removes
     label={t.remove}
@@ -150,5 +148,5 @@ export const RemoveRoute = ({ table, route }: { table: RoutingTable; route: Rout
     title={t.removeRouteTitle(route.destinationCidrBlock)}
   >
     <p>{t.removeRouteHint}</p>
-  </EditButton>
+  </RouteButton>
 );

@@ -8,7 +8,7 @@ import { ChangeButton } from "../../components/action-buttons";
 import { actionsColumn, nameColumn } from "../../components/columns";
 import { cliIn } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
-import { Checkbox, NameField, NumberField, Select, TextField } from "../../components/field";
+import { Checkbox, NameField, NumberField, Select, TextField, useForm } from "../../components/field";
 import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
 import { RowActions } from "../../components/managed";
@@ -16,6 +16,7 @@ import type { Params } from "../../components/router";
 import { DeleteButton } from "../../components/resource";
 import { t } from "../../locales/tenant";
 import { withSpec } from "../../api/change";
+import { dialog } from "../../components/opening";
 import { RuleList, trafficOf } from "./rules";
 
 const EGRESS: Rule = { direction: "egress" };
@@ -62,12 +63,11 @@ function Rules({ view, direction }: { view: SecurityGroup; direction: Rule["dire
   return <RuleList groups={[view]} direction={direction} controls={managerOf(view) ? () => null : removeButton} />;
 }
 
-function AddRule({ view }: { view: SecurityGroup }) {
+const AddRule = dialog(({ view }: { view: SecurityGroup }) => {
   const [direction, setDirection] = useState<Rule["direction"]>("ingress");
   const [protocol, setProtocol] = useState<Protocol | "">("tcp");
-  const [port, setPort] = useState("443");
-  const [allPorts, setAllPorts] = useState(false);
-  const [source, setSource] = useState("");
+  const { form, bind, tick } = useForm({ port: "443", allPorts: false, source: "" });
+  const { port, allPorts, source } = form;
   const hasPorts = ["tcp", "udp"].includes(protocol);
   const rule: Rule = {
     direction,
@@ -77,13 +77,7 @@ function AddRule({ view }: { view: SecurityGroup }) {
   };
   const added = (now: SecurityGroup) => withSpec(now, { rules: [...(now.spec.rules ?? []), rule] });
   return (
-    <ChangeButton
-      view={view}
-      label={t.addRule}
-      title={t.addRuleTitle(view.metadata.name)}
-      onOpen={() => setAllPorts(false)}
-      edit={added}
-    >
+    <ChangeButton view={view} label={t.addRule} title={t.addRuleTitle(view.metadata.name)} edit={added}>
       <Select
         label={t.direction}
         value={direction}
@@ -105,15 +99,15 @@ function AddRule({ view }: { view: SecurityGroup }) {
         ]}
       />
       {hasPorts && !allPorts && (
-        <NumberField label={t.port} required max={65535} value={port} onValue={setPort} hint={t.portHint} />
+        <NumberField label={t.port} required max={65535} {...bind("port")} hint={t.portHint} />
       )}
-      {hasPorts && <Checkbox label={t.openAllPorts} checked={allPorts} onValue={setAllPorts} />}
-      <TextField label={t.peer} value={source} onValue={setSource} placeholder={t.anybody} hint={t.peerHint} />
+      {hasPorts && <Checkbox label={t.openAllPorts} {...tick("allPorts")} />}
+      <TextField label={t.peer} {...bind("source")} placeholder={t.anybody} hint={t.peerHint} />
     </ChangeButton>
   );
-}
+});
 
-function NewGroup({ tenant, workspace }: { tenant: string; workspace: string | undefined }) {
+const NewGroup = dialog(({ tenant, workspace }: { tenant: string; workspace: string | undefined }) => {
   const [name, setName] = useState("");
   const ref = `${collection("security-groups", { tenant, workspace })}/${name || "web"}`;
   const body = { spec: { rules: [EGRESS] } };
@@ -128,4 +122,4 @@ function NewGroup({ tenant, workspace }: { tenant: string; workspace: string | u
       <NameField value={name} onValue={setName} hint={t.createSecurityGroupHint} />
     </CreateButton>
   );
-}
+});

@@ -1,6 +1,5 @@
 // The buckets of an S3 account. They are not resources, so their buttons name the account's permission and confirm for themselves.
 
-import { useState } from "preact/hooks";
 import { writePermission } from "../../api/dry-run";
 import type { Bucket, ObjectStorageAccount } from "../../api/resource";
 import { RequestButton } from "../../components/action-buttons";
@@ -8,18 +7,18 @@ import { ErrorNotice } from "../../components/button";
 import { actionsColumn } from "../../components/columns";
 import { showConfirmation } from "../../components/confirmation";
 import { errorMessage } from "../../components/dialog";
-import { Checkbox, NameField, bindingsOf } from "../../components/field";
+import { Checkbox, NameField, useForm } from "../../components/field";
 import { byteSize, number } from "../../components/format";
 import { Table, type Column } from "../../components/listing";
+import { dialog } from "../../components/opening";
 import { Section } from "../../components/section";
 import { RelativeTime } from "../../components/values";
 import { accountCommand, accountPath, t, type SectionProps } from "./account";
 
 const BLANK = { name: "", objectLock: false };
 
-function CreateBucket({ view }: { view: ObjectStorageAccount }) {
-  const [form, setForm] = useState(BLANK);
-  const { bind, tick } = bindingsOf(form, setForm);
+const CreateBucket = dialog(({ view }: { view: ObjectStorageAccount }) => {
+  const { form, bind, tick } = useForm(BLANK);
   const [name, objectLock] = [form.name || "photos", form.objectLock];
   return (
     <RequestButton
@@ -30,14 +29,13 @@ function CreateBucket({ view }: { view: ObjectStorageAccount }) {
       request={{ method: "POST", path: accountPath(view, "buckets"), body: { name, ...(objectLock && { objectLock }) } }}
       rempart={accountCommand(view, "create-bucket", name, objectLock && "--object-lock")}
       isSilent
-      onOpen={() => setForm(BLANK)}
       onDone={() => showConfirmation(t.bucketCreated(name))}
     >
       <NameField {...bind("name")} placeholder="photos" maxLength={63} hint={t.bucketNameRule} />
       <Checkbox {...tick("objectLock")} label={t.objectLock} hint={t.objectLockHint} />
     </RequestButton>
   );
-}
+});
 
 const DeleteBucket = ({ view, name }: { view: ObjectStorageAccount; name: string }) => (
   <RequestButton

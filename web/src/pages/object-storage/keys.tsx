@@ -1,13 +1,13 @@
 // The access keys of an S3 account, without their secrets.
 
-import { useState } from "preact/hooks";
 import { writePermission } from "../../api/dry-run";
 import type { AccessKey, Bucket, ObjectStorageAccount } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { RequestButton } from "../../components/action-buttons";
 import { actionsColumn } from "../../components/columns";
-import { Checkbox, NameField, Select, bindingsOf } from "../../components/field";
+import { Checkbox, NameField, Select, useForm } from "../../components/field";
 import { Table, type Column } from "../../components/listing";
+import { dialog } from "../../components/opening";
 import { Section } from "../../components/section";
 import { Badge } from "../../components/state";
 import { RelativeTime } from "../../components/values";
@@ -18,9 +18,8 @@ const MAX_KEYS = 2;
 /** A new key is read-only until the user allows more. */
 const BLANK = { name: "", bucket: "", mayWrite: false };
 
-function CreateKey({ view, buckets = [] }: { view: ObjectStorageAccount; buckets: Bucket[] | undefined }) {
-  const [form, setForm] = useState(BLANK);
-  const { bind, tick } = bindingsOf(form, setForm);
+const CreateKey = dialog(({ view, buckets = [] }: { view: ObjectStorageAccount; buckets: Bucket[] | undefined }) => {
+  const { form, bind, tick } = useForm(BLANK);
   const [name, bucket, readOnly] = [form.name || "website", form.bucket, !form.mayWrite];
   return (
     <RequestButton
@@ -29,7 +28,6 @@ function CreateKey({ view, buckets = [] }: { view: ObjectStorageAccount; buckets
       requires={writePermission(view.metadata.ref)}
       request={workflowRequest(view.metadata.ref, "create-access-key", { name, ...(bucket && { bucket }), ...(readOnly && { readOnly }) })}
       rempart={accountCommand(view, "create-key", name, bucket && `--bucket=${bucket}`, readOnly && "--read-only")}
-      onOpen={() => setForm(BLANK)}
     >
       <p>{t.createKeyHint}</p>
       <NameField {...bind("name")} placeholder="website" maxLength={64} />
@@ -37,7 +35,7 @@ function CreateKey({ view, buckets = [] }: { view: ObjectStorageAccount; buckets
       <Checkbox {...tick("mayWrite")} label={t.mayWrite} />
     </RequestButton>
   );
-}
+});
 
 const RevokeKey = ({ view, revoked: { accessKey, limits } }: { view: ObjectStorageAccount; revoked: AccessKey }) => (
   <RequestButton

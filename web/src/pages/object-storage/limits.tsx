@@ -4,12 +4,13 @@ import { useState } from "preact/hooks";
 import { withSpec } from "../../api/change";
 import { collection, type Scope } from "../../api/path";
 import type { ObjectStorageAccount } from "../../api/resource";
-import { ChangeButton } from "../../components/action-buttons";
+import { EditButton } from "../../components/action-buttons";
 import { cliIn, flag } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { asText } from "../../components/draft";
 import { NameField, NumberField, bindingsOf, type Binding } from "../../components/field";
 import { byteSize } from "../../components/format";
+import { dialog } from "../../components/opening";
 import { pageUrl } from "../../components/page-link";
 import { navigate } from "../../components/router";
 import { objectStoragePrice, rate, usePrices } from "../price";
@@ -45,7 +46,7 @@ function LimitFields({ tenant, heldGB = 0, value, onValue }: Binding<Limits> & {
   );
 }
 
-export function CreateAccount({ scope }: { scope: Scope }) {
+export const CreateAccount = dialog(({ scope }: { scope: Scope }) => {
   const [typedName, setName] = useState("");
   const [limits, setLimits] = useState(formOf({}));
   const name = typedName || "assets";
@@ -56,30 +57,26 @@ export function CreateAccount({ scope }: { scope: Scope }) {
       resource={{ ref: `${collection("accounts", scope)}/${name}`, body: { spec: specOf(limits) } }}
       read={(name, spec) => (setName(name), setLimits(formOf(spec)))}
       rempart={cliIn(scope, "s3", "create", name, ...flagsOf(limits))}
-      onOpen={() => (setName(""), setLimits(formOf({})))}
       onCreated={(ref) => navigate(pageUrl(ref))}
     >
       <NameField value={typedName} onValue={setName} placeholder="assets" />
       <LimitFields tenant={scope.tenant} value={limits} onValue={setLimits} />
     </CreateButton>
   );
-}
+});
 
-export function EditLimits({ view, scope }: { view: ObjectStorageAccount; scope: Scope }) {
+export const EditLimits = dialog(({ view, scope }: { view: ObjectStorageAccount; scope: Scope }) => {
   const stored = formOf(view.spec);
   const [limits, setLimits] = useState(stored);
   return (
-    <ChangeButton
+    <EditButton
       view={view}
       label={t.editLimits}
       title={t.labelled(t.editLimits, view.metadata.name)}
-      confirm={t.save}
-      blocked={view.metadata.deletedAt && t.errors.deleting}
       rempart={accountCommand(view, "set", ...flagsOf(limits))}
-      onOpen={() => setLimits(stored)}
       edit={(latest) => withSpec(latest, specOf(limits))}
     >
       <LimitFields tenant={scope.tenant} heldGB={Number(stored.quotaGB)} value={limits} onValue={setLimits} />
-    </ChangeButton>
+    </EditButton>
   );
-}
+});

@@ -6,8 +6,9 @@ import type { BackupTarget } from "../../api/resource";
 import { actionsColumn, createdColumn, nameColumn, stateColumn } from "../../components/columns";
 import { DialogButton } from "../../components/dialog";
 import { createSnippets } from "../../components/commands";
-import { Checkbox, LiteralField, NameField, Select, TextField } from "../../components/field";
+import { Checkbox, LiteralField, NameField, Select, TextField, useForm } from "../../components/field";
 import { ListFrame } from "../../components/list-frame";
+import { dialog } from "../../components/opening";
 import { DeleteButton } from "../../components/resource";
 import { t } from "../../locales/region";
 
@@ -50,12 +51,10 @@ export function BackupTargets() {
 
 const BUCKET = "s3://";
 
-function NewTarget() {
-  const [name, setName] = useState("main");
-  const [isBucket, setBucket] = useState(true);
-  const [place, setPlace] = useState("");
+const NewTarget = dialog(() => {
+  const { form, set, bind, tick } = useForm({ name: "main", isBucket: true, place: "", sameDisk: false });
+  const { name, isBucket, place, sameDisk } = form;
   const [bucket, setBucketParts] = useState({ endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" });
-  const [sameDisk, setSameDisk] = useState(false);
   const ref = `${TARGETS}/${name}`;
   const given = Object.fromEntries(Object.entries(bucket).filter(([, text]) => text));
   const spec = isBucket
@@ -81,11 +80,11 @@ function NewTarget() {
       snippets={createSnippets({ ref, body: shown })}
       task={() => create(ref, { spec })}
     >
-      <NameField value={name} onValue={setName} />
+      <NameField {...bind("name")} />
       <Select
         label={t.kind}
         value={isBucket ? "bucket" : "directory"}
-        onValue={(kind) => setBucket(kind === "bucket")}
+        onValue={(kind) => set({ isBucket: kind === "bucket" })}
         options={[
           ["bucket", t.bucket],
           ["directory", t.directory],
@@ -96,7 +95,7 @@ function NewTarget() {
         required
         spellcheck={false}
         value={place}
-        onValue={(text) => setPlace(text.trim())}
+        onValue={(text) => set({ place: text.trim() })}
         placeholder={isBucket ? "backups/site-1" : "/mnt/backups"}
         hint={isBucket ? t.bucketHint : t.directoryHint}
       />
@@ -108,8 +107,8 @@ function NewTarget() {
           {part("secretAccessKey", t.secretKey, true)}
         </>
       ) : (
-        <Checkbox label={t.sameDisk} checked={sameDisk} onValue={setSameDisk} hint={t.sameDiskHint} />
+        <Checkbox label={t.sameDisk} {...tick("sameDisk")} hint={t.sameDiskHint} />
       )}
     </DialogButton>
   );
-}
+});

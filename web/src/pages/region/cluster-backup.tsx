@@ -6,19 +6,20 @@ import { DialogButton } from "../../components/dialog";
 import { command } from "../../components/commands";
 import { TextArea } from "../../components/field";
 import { download } from "../../components/download";
+import { dialog } from "../../components/opening";
 import { t } from "../../locales/region";
 
 const PATH = "/providers/rempart.cluster/v1/backup";
 const KIT_REQUEST = { method: "POST", path: "/providers/rempart.cluster/v1/recovery-kit" } as const;
 
-async function downloadBackup(recipients: string[]): Promise<void> {
+async function downloadBackup(recipients: string[], signal: AbortSignal): Promise<void> {
   const headers = { "x-rempart-web": "1", "content-type": "application/json" };
-  const response = await fetch(PATH, { method: "POST", headers, body: JSON.stringify({ recipients }) });
+  const response = await fetch(PATH, { method: "POST", headers, signal, body: JSON.stringify({ recipients }) });
   if (!response.ok) throw await problemOf(response, await response.text());
   download(`rempart-${new Date().toISOString().slice(0, 10)}.age`, await response.arrayBuffer(), "application/octet-stream");
 }
 
-export function ClusterBackup() {
+export const ClusterBackup = dialog(() => {
   const [text, setText] = useState("");
   const recipients = text.split(/\s+/).filter(Boolean);
   return (
@@ -36,12 +37,12 @@ export function ClusterBackup() {
         ),
         requests: [{ method: "POST", path: PATH, body: { recipients } }],
       }}
-      task={() => downloadBackup(recipients)}
+      task={({ signal }) => downloadBackup(recipients, signal)}
     >
       <TextArea label={t.recipients} value={text} onValue={setText} placeholder="age1…" hint={t.clusterBackupHint} />
     </DialogButton>
   );
-}
+});
 
 async function downloadKit(): Promise<void> {
   const kit = await call<{ fileName: string; text: string }>(KIT_REQUEST);

@@ -10,6 +10,7 @@ import { Fact } from "../../components/fact";
 import { Select } from "../../components/field";
 import { ago, number } from "../../components/format";
 import { Table } from "../../components/listing";
+import { dialog } from "../../components/opening";
 import { Section } from "../../components/section";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/region";
@@ -47,8 +48,8 @@ interface DrainButtonProps {
   onDone?: () => void;
 }
 
-export function DrainButton({ host, current, kind, onDone }: DrainButtonProps) {
-  const [fallback, setFallback] = useState<DrainFallback>("none");
+export const DrainButton = dialog(({ host, current, kind, onDone }: DrainButtonProps) => {
+  const [fallback, setFallback] = useState<DrainFallback>(current?.fallback ?? "none");
   const flags = fallback === "none" ? [] : ["--fallback", fallback];
   return (
     <RequestButton
@@ -56,7 +57,6 @@ export function DrainButton({ host, current, kind, onDone }: DrainButtonProps) {
       kind={kind}
       title={t.labelled(t.drain, host.name)}
       danger={fallback !== "none"}
-      onOpen={() => setFallback(current?.fallback ?? "none")}
       onDone={onDone}
       request={actionRequest(host.ref, "drain", { fallback })}
       rempart={command("rempart", "host", "drain", host.name, ...flags)}
@@ -72,7 +72,7 @@ export function DrainButton({ host, current, kind, onDone }: DrainButtonProps) {
       <DrainPreview host={host.name} fallback={fallback} />
     </RequestButton>
   );
-}
+});
 
 export function DrainProgress({ drain, events }: { drain: DrainStatus; events: DrainEvent[] }) {
   const { since, fallback, settled, running, remaining } = drain;

@@ -6,6 +6,7 @@ import { RequestButton } from "../../components/action-buttons";
 import { command } from "../../components/commands";
 import { mebibytes } from "../../components/format";
 import { Meter } from "../../components/meter";
+import { dialog } from "../../components/opening";
 import { Badge, Explanation } from "../../components/state";
 import { t } from "../../locales/region";
 import type { DrainEvent, DrainStatus } from "./drain";
@@ -73,7 +74,7 @@ export function Capacity({ status, small }: { status: HostStatus; small?: boolea
   );
 }
 
-export function Cordon({ view, kind }: { view: Host; kind?: "quiet" }) {
+export const Cordon = dialog(({ view, kind }: { view: Host; kind?: "quiet" }) => {
   const { name, ref } = view.metadata;
   const action = view.spec.cordoned ? "uncordon" : "cordon";
   return (
@@ -88,4 +89,4 @@ export function Cordon({ view, kind }: { view: Host; kind?: "quiet" }) {
       {view.status?.drain && <p>{t.endDrainHint}</p>}
     </RequestButton>
   );
-}
+});

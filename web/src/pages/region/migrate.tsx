@@ -6,11 +6,12 @@ import { createPermission, useRefusal } from "../../api/dry-run";
 import { asName, metadataOf, nameOf } from "../../api/path";
 import { useLoaded } from "../../api/poll";
 import type { Placements, PoolStatus } from "../../api/resource";
-import { Button, ErrorNotice } from "../../components/button";
+import { ErrorNotice } from "../../components/button";
 import { NameSelect } from "../../components/choices";
 import { command } from "../../components/commands";
-import { Dialog, errorMessage } from "../../components/dialog";
-import { Checkbox, LiteralField, NumberField, Select, type Binding } from "../../components/field";
+import { DialogButton, errorMessage } from "../../components/dialog";
+import { Checkbox, LiteralField, NumberField, Select, useForm, type Binding } from "../../components/field";
+import { dialog } from "../../components/opening";
 import { navigate } from "../../components/router";
 import { t } from "../../locales/region";
 import { HOSTS } from "./host-status";
@@ -20,25 +21,10 @@ export const MIGRATIONS = "rempart.fleet/v1/migrations";
 export const PLACEMENTS = "/providers/rempart.fleet/v1/placements";
 
 /** Without `resource`, the form asks for one. */
-export function MigrateButton({ resource }: { resource?: string }) {
-  const [open, setOpen] = useState(false);
-  const closed = (done: boolean) => (setOpen(false), done && navigate("/region/migrations"));
-  return (
-    <>
-      <Button opens kind={resource ? "quiet" : "main"} requires={createPermission(MIGRATIONS)} onClick={() => setOpen(true)}>
-        {t.migrate}
-      </Button>
-      {open && <MigrateDialog given={resource} onClose={closed} />}
-    </>
-  );
-}
-
-function MigrateDialog({ given, onClose }: { given: string | undefined; onClose: (done: boolean) => void }) {
+export const MigrateButton = dialog(({ resource: given }: { resource?: string }) => {
   const [resource, setResource] = useState(given ?? "");
-  const [host, setHost] = useState("");
-  const [pool, setPool] = useState("");
-  const [cold, setCold] = useState(false);
-  const [bandwidth, setBandwidth] = useState("");
+  const { form, bind, tick } = useForm({ host: "", pool: "", cold: false, bandwidth: "" });
+  const { host, pool, cold, bandwidth } = form;
   const [suffix] = useState(() => crypto.getRandomValues(new Uint32Array(1))[0]!.toString(16));
   const pools = usePoolNames();
   const ref = `${MIGRATIONS}/${asName(`${nameOf(resource).slice(0, 40)}-${suffix}`)}`;
@@ -57,9 +43,11 @@ function MigrateDialog({ given, onClose }: { given: string | undefined; onClose:
   const problem = refusal ? errorMessage(refusal) : undefined;
   const pending = !body.spec.resource ? t.migrationResourceRequired : checked ? undefined : t.checkingMigration;
   return (
-    <Dialog
+    <DialogButton
+      label={t.migrate}
+      kind={given ? "quiet" : "main"}
+      requires={createPermission(MIGRATIONS)}
       title={given ? t.labelled(t.migrate, nameOf(given)) : t.migrateTitle}
-      confirm={t.migrate}
       danger={cold}
       disabledReason={pending ?? (problem && t.migrationRefused)}
       snippets={{
@@ -67,21 +55,16 @@ function MigrateDialog({ given, onClose }: { given: string | undefined; onClose:
         requests: [createRequest(ref, body)],
       }}
       task={() => create(ref, body)}
-      onClose={onClose}
+      onDone={() => navigate("/region/migrations")}
     >
       <p>{t.migrateHint}</p>
       {!given && <ResourceField value={resource} onValue={setResource} />}
-      <NameSelect label={t.targetHost} collection={HOSTS} empty={t.automaticHost} value={host} onValue={setHost} />
+      <NameSelect label={t.targetHost} collection={HOSTS} empty={t.automaticHost} {...bind("host")} />
       {pools.length > 0 && (
-        <Select
-          label={t.storagePool}
-          value={pool}
-          onValue={setPool}
-          options={[["", t.samePool], ["local", t.localDisk], ...pools]}
-        />
+        <Select label={t.storagePool} {...bind("pool")} options={[["", t.samePool], ["local", t.localDisk], ...pools]} />
       )}
-      <NumberField label={t.bandwidthLimit} placeholder={t.unlimited} value={bandwidth} onValue={setBandwidth} />
-      <Checkbox label={t.coldMigration} hint={t.coldMigrationHint} checked={cold} onValue={setCold} />
+      <NumberField label={t.bandwidthLimit} placeholder={t.unlimited} {...bind("bandwidth")} />
+      <Checkbox label={t.coldMigration} hint={t.coldMigrationHint} {...tick("cold")} />
       {problem ? (
         <ErrorNotice>{problem}</ErrorNotice>
       ) : (
@@ -89,9 +72,9 @@ function MigrateDialog({ given, onClose }: { given: string | undefined; onClose:
           {pending ?? t.migrationPossible}
         </p>
       )}
-    </Dialog>
+    </DialogButton>
   );
-}
+});
 
 function usePoolNames(): string[] {
   const status = useLoaded(() => get<{ pools?: PoolStatus[] }>(STATUS_PATH), []);

@@ -7,6 +7,7 @@ import { CreateButton } from "../../components/create-button";
 import { asList, asText } from "../../components/draft";
 import { TextArea, NameField } from "../../components/field";
 import { ListFrame } from "../../components/list-frame";
+import { dialog } from "../../components/opening";
 import { t } from "../../locales/region";
 
 const POOLS = "rempart.catalogue/v1/address-pools";
@@ -27,7 +28,7 @@ export function Pools() {
   );
 }
 
-function NewPool() {
+const NewPool = dialog(() => {
   const [name, setName] = useState("");
   const [blocks, setBlocks] = useState("");
   const ref = `${POOLS}/${name || "public"}`;
@@ -43,4 +44,4 @@ function NewPool() {
       <TextArea label={t.blocks} value={blocks} onValue={setBlocks} placeholder="203.0.113.0/24" hint={t.blocksHint} />
     </CreateButton>
   );
-}
+});

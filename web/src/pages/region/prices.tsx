@@ -3,10 +3,11 @@
 import { useState } from "preact/hooks";
 import { bodyOf } from "../../api/change";
 import type { AnySku, Sku } from "../../api/resource";
-import { ChangeButton } from "../../components/action-buttons";
+import { EditButton } from "../../components/action-buttons";
 import { actionsColumn } from "../../components/columns";
 import { TextField } from "../../components/field";
 import type { Column } from "../../components/listing";
+import { dialog } from "../../components/opening";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/region";
 import { PRICE_KEYS, SKU_ITEMS, annotatedPrice, gpuPrice, priceOf, rate, type Prices, type Unit } from "../price";
@@ -38,14 +39,10 @@ export function priceColumns(unit: Unit, prices: Prices): Column<AnySku>[] {
   ];
 }
 
-function SetPrice({ view, unit, overriddenBy }: { view: AnySku; unit: Unit; overriddenBy: string | undefined }) {
-  const [amount, setAmount] = useState("");
-  const [currency, setCurrency] = useState("");
-  const begin = () => {
-    const price = annotatedPrice(view, unit);
-    setAmount(String(price?.amount ?? ""));
-    setCurrency(price?.currency ?? "EUR");
-  };
+const SetPrice = dialog(({ view, unit, overriddenBy }: { view: AnySku; unit: Unit; overriddenBy: string | undefined }) => {
+  const price = annotatedPrice(view, unit);
+  const [amount, setAmount] = useState(String(price?.amount ?? ""));
+  const [currency, setCurrency] = useState(price?.currency ?? "EUR");
   const edit = (now: AnySku) => {
     const annotations = { ...now.annotations };
     if (amount) annotations[PRICE_KEYS[unit]] = `${amount.replace(",", ".")} ${currency.toUpperCase()}`;
@@ -53,16 +50,7 @@ function SetPrice({ view, unit, overriddenBy }: { view: AnySku; unit: Unit; over
     return bodyOf({ ...now, annotations });
   };
   return (
-    <ChangeButton
-      view={view}
-      label={t.setPrice}
-      kind="quiet"
-      title={t.priceOf(view.metadata.name)}
-      confirm={t.save}
-      onOpen={begin}
-      edit={edit}
-      terraform=""
-    >
+    <EditButton view={view} label={t.setPrice} kind="quiet" title={t.priceOf(view.metadata.name)} edit={edit} terraform="">
       {overriddenBy && <p class="notice busy">{t.priceOverridden(overriddenBy)}</p>}
       <TextField
         label={t.priceLabels[unit]}
@@ -72,6 +60,6 @@ function SetPrice({ view, unit, overriddenBy }: { view: AnySku; unit: Unit; over
         hint={t.priceHint}
       />
       <TextField label={t.currency} required pattern="[A-Za-z]{3}" value={currency} onValue={setCurrency} hint={t.currencyHint} />
-    </ChangeButton>
+    </EditButton>
   );
-}
+});

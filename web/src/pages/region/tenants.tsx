@@ -5,17 +5,18 @@ import { QUOTA_ITEMS } from "rempart-api";
 import { tenantRef } from "../../api/path";
 import { MINOR_ITEMS, quotaLabel, usageOf } from "../../api/quota";
 import type { Countable, Tenant } from "../../api/resource";
-import { ChangeButton } from "../../components/action-buttons";
+import { ChangeButton, EditButton } from "../../components/action-buttons";
 import { actionsColumn, pageColumn } from "../../components/columns";
 import { CreateButton } from "../../components/create-button";
 import { asList, asText } from "../../components/draft";
-import { Checkbox, NameField, NumberField } from "../../components/field";
+import { Checkbox, NameField, NumberField, type Binding } from "../../components/field";
 import { formatList, number } from "../../components/format";
 import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
 import { Badge, State } from "../../components/state";
 import { t } from "../../locales/region";
 import { bodyOf, merged, withSpec } from "../../api/change";
+import { dialog } from "../../components/opening";
 import { useAccounts, useSubjects } from "../account/subjects";
 
 const MAJOR_ITEMS = QUOTA_ITEMS.map(({ name }) => name).filter((name) => !MINOR_ITEMS.includes(name));
@@ -82,7 +83,7 @@ function withAmounts({ extendedQuota: old, ...spec }: Tenant["spec"] & { extende
   return { ...spec, quota, ...((old !== undefined || extended.length > 0) && { extendedQuota: Object.fromEntries(extended) }) };
 }
 
-export function Amounts({ amounts, onAmount }: { amounts: Record<string, string>; onAmount: (what: Countable, amount: string) => void }) {
+export function Amounts({ value: amounts, onValue }: Binding<Record<string, string>>) {
   return (
     <fieldset class="columns amounts">
       <legend>{t.quota}</legend>
@@ -93,16 +94,16 @@ export function Amounts({ amounts, onAmount }: { amounts: Record<string, string>
           min={0}
           placeholder={what === "resources" ? t.defaultLimit : t.unlimited}
           value={amounts[what] ?? ""}
-          onValue={(amount) => onAmount(what, amount)}
+          onValue={(amount) => onValue({ ...amounts, [what]: amount })}
         />
       ))}
     </fieldset>
   );
 }
 
-function NewTenant() {
+const NewTenant = dialog(() => {
   const [name, setName] = useState("");
-  const owners = useSubjects(t.owners, useAccounts(), true);
+  const owners = useSubjects(t.owners, useAccounts(), []);
   const [amounts, setAmounts] = useState(DEFAULT_AMOUNTS);
   const ref = tenantRef(name || "acme");
   const body = { spec: withAmounts({ owners: owners.subjects }, amounts) };
@@ -120,52 +121,39 @@ function NewTenant() {
     >
       <NameField value={name} onValue={setName} />
       {owners.field}
-      <Amounts amounts={amounts} onAmount={(what, amount) => setAmounts({ ...amounts, [what]: amount })} />
+      <Amounts value={amounts} onValue={setAmounts} />
     </CreateButton>
   );
-}
+});
 
-export function Owners({ view }: { view: Tenant }) {
-  const owners = useSubjects(t.owners, useAccounts(), true);
-  const [opened, setOpened] = useState(view.spec.owners);
+export const Owners = dialog(({ view }: { view: Tenant }) => {
+  const owners = useSubjects(t.owners, useAccounts(), view.spec.owners);
   // Apply only this form's additions and removals, so that another operator's concurrent changes are preserved.
-  const edit = (now: Tenant) => withSpec(now, { owners: merged(opened, now.spec.owners, owners.subjects) });
+  const edit = (now: Tenant) => withSpec(now, { owners: merged(view.spec.owners, now.spec.owners, owners.subjects) });
   return (
-    <ChangeButton
+    <EditButton
       view={view}
       label={t.owners}
       title={t.labelled(t.owners, view.metadata.name)}
-      confirm={t.save}
-      onOpen={() => (setOpened(view.spec.owners), owners.setSubjects(view.spec.owners))}
       disabledReason={owners.disabledReason}
       edit={edit}
     >
       {owners.field}
-    </ChangeButton>
+    </EditButton>
   );
-}
+});
 
-export function Quota({ view, kind }: { view: Tenant; kind?: "quiet" }) {
-  // Write only the edited fields, so that another operator's concurrent changes are preserved.
-  const [typed, setTyped] = useState<Record<string, string>>({});
-  const amounts = ({ spec }: Tenant) => ({ ...amountsOf(spec), ...typed });
-  const edit = (now: Tenant) => bodyOf({ ...now, spec: withAmounts(now.spec, amounts(now)) });
+export const Quota = dialog(({ view, kind }: { view: Tenant; kind?: "quiet" }) => {
+  const [amounts, setAmounts] = useState(amountsOf(view.spec));
+  const edit = (now: Tenant) => bodyOf({ ...now, spec: withAmounts(now.spec, amounts) });
   return (
-    <ChangeButton
-      view={view}
-      label={t.quota}
-      kind={kind}
-      title={t.labelled(t.quota, view.metadata.name)}
-      confirm={t.save}
-      onOpen={() => setTyped({})}
-      edit={edit}
-    >
-      <Amounts amounts={amounts(view)} onAmount={(what, amount) => setTyped({ ...typed, [what]: amount })} />
-    </ChangeButton>
+    <EditButton view={view} label={t.quota} kind={kind} title={t.labelled(t.quota, view.metadata.name)} edit={edit}>
+      <Amounts value={amounts} onValue={setAmounts} />
+    </EditButton>
   );
-}
+});
 
-export function Suspend({ view, kind }: { view: Tenant; kind?: "quiet" }) {
+export const Suspend = dialog(({ view, kind }: { view: Tenant; kind?: "quiet" }) => {
   const [sure, setSure] = useState(false);
   const suspended = !view.spec.suspended;
   const edit = (now: Tenant) => withSpec(now, { suspended });
@@ -183,4 +171,4 @@ export function Suspend({ view, kind }: { view: Tenant; kind?: "quiet" }) {
       {suspended ? <Checkbox label={t.suspendHint} checked={sure} onValue={setSure} /> : <p>{t.resumeHint}</p>}
     </ChangeButton>
   );
-}
+});
