@@ -51,7 +51,7 @@ impl State {
         match self.of_tenant(Kind::WorkspaceKey, volume.urn.tenant()).find(is_being_destroyed) {
             None => Ok(()),
             Some(key) => Err(Refusal::conflict(message!(
-                "key.awaits-destruction",
+                "key.refuses-new-volume",
                 "{} of this workspace awaits its destruction, so only the operator's key would protect a new volume; cancel the destruction, or create another key for the workspace",
                 key.urn
             ))),
