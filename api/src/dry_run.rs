@@ -30,13 +30,29 @@ pub struct DryRun {
     pub writes: Vec<Write>,
 }
 
-/// A PUT request.
+/// A request that changes one resource.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Write {
-    /// Path of the resource.
+    /// Path of the resource, or of an instance's action such as `stop`.
     pub path: String,
-    /// Request body.
+    /// PUT by default; DELETE, or POST for an action.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub method: Option<String>,
+    /// Request body of a PUT.
+    #[serde(skip_serializing_if = "Value::is_null", default)]
     pub body: Value,
+}
+
+impl Write {
+    /// Returns the PUT of `body`, or the deletion of the resource if that is null.
+    pub fn new(path: String, body: Value) -> Write {
+        Write { path, method: body.is_null().then(|| "DELETE".to_owned()), body }
+    }
+
+    /// Returns an action on the instance at `path`.
+    pub fn action(path: &str, action: &str) -> Write {
+        Write { path: format!("{path}/{action}"), method: Some("POST".to_owned()), body: Value::Null }
+    }
 }
 
 /// Requests to check the caller's permissions for. The resources need not exist.

@@ -40,6 +40,7 @@ struct PlannedWrites {
     /// Whether dry runs have ended: no server responded, or the apply has begun. An apply plans everything again, and the warnings
     /// have already been shown.
     is_over: bool,
+    /// The bodies of the PUTs, and null for each deletion.
     writes: Vec<(Urn, Json)>,
     /// Resources that already exist.
     existing: HashSet<Urn>,
@@ -98,6 +99,18 @@ impl DryRunner {
             one.summary = format!("The server would currently refuse {}", full_name(&urn));
         }
         refusals
+    }
+
+    /// Returns the server's warnings about a deletion after all previously planned writes. The apply may remove the cause of a refusal.
+    pub async fn deletion_warnings(&self, client: &Client, urn: Urn) -> Vec<Diagnostic> {
+        let index = {
+            let mut planned = self.planned.lock();
+            planned.existing.insert(urn.clone());
+            planned.writes.push((urn, Json::Null));
+            planned.writes.len() - 1
+        };
+        self.problem_for(client, index).await;
+        self.planned.lock().take_new_caveats()
     }
 
     /// Disables further dry runs.

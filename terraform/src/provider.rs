@@ -333,13 +333,22 @@ impl Protocol for Provider {
             // The resource is being destroyed.
             self.run.journal.begin_plan();
             self.note_holder(resource, prior.as_ref(), None);
+            let mut diagnostics = Vec::new();
+            let client = self.session().ok().and_then(|session| session.client.as_ref());
+            if let (Some(client), Some(urn)) =
+                (client, prior.as_ref().and_then(|prior| urn_of(resource, prior)))
+                && !self.run.is_destroy
+            {
+                diagnostics = self.dry_runner.deletion_warnings(client, urn).await;
+            }
             let fault = prior.and_then(|prior| match urn_of(resource, &prior)? {
                 urn if protection::is_protected(&prior) => Some(protection::deletion_error(&urn)),
                 urn => self.run.replacements.record_deletion(&urn).err(),
             });
+            diagnostics.extend(fault);
             return Ok(Response::new(PlanResponse {
                 planned_state: proposed_new_state,
-                diagnostics: fault.into_iter().collect(),
+                diagnostics,
                 ..PlanResponse::default()
             }));
         };

@@ -115,7 +115,8 @@ impl Client {
         self.dry_run_with_warnings(writes).await.map(|(problems, _)| problems)
     }
 
-    /// Like [`Client::dry_run`], and also returns the server's warnings about the writes as a whole.
+    /// Like [`Client::dry_run`], and also returns the server's warnings about the writes as a whole. A null body stands
+    /// for a deletion.
     pub async fn dry_run_with_warnings(
         &self,
         writes: &[(Urn, Value)],
@@ -126,10 +127,19 @@ impl Client {
 
     /// Like [`Client::dry_run`], and returns the whole report, which includes the cost.
     pub async fn dry_run_report(&self, writes: &[(Urn, Value)]) -> Result<DryRunReport, ClientError> {
-        let writes = writes
-            .iter()
-            .map(|(urn, body)| Write { path: self.write_path(urn), body: body.clone() })
-            .collect();
+        self.try_writes(
+            writes.iter().map(|(urn, body)| Write::new(self.write_path(urn), body.clone())).collect(),
+        )
+        .await
+    }
+
+    /// Returns the server's warnings about an action on all of `instances`.
+    pub async fn action_warnings(&self, instances: &[Urn], action: &str) -> Result<Vec<String>, ClientError> {
+        let writes = instances.iter().map(|urn| Write::action(&self.write_path(urn), action));
+        Ok(self.try_writes(writes.collect()).await?.warnings)
+    }
+
+    async fn try_writes(&self, writes: Vec<Write>) -> Result<DryRunReport, ClientError> {
         let url = format!("{}{}", self.base_url(), dry_run::PATH);
         let request = self.request(reqwest::Method::POST, &url).json(&DryRun { writes });
         let (status, body) = self.send_with_retries(request, &url, Idempotency::Idempotent).await?;

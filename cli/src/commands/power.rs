@@ -71,6 +71,10 @@ pub(crate) async fn run(session: &Session<'_>, action: &InstanceAction, power: &
     let urns =
         power.names.iter().map(|name| session.urn(Kind::Instance, name)).collect::<Result<Vec<_>>>()?;
     preflight::check_exist(session, name, &urns).await?;
+    if *action == InstanceAction::Stop {
+        let warnings = preflight::action_warnings(session, &urns, name).await;
+        warnings.iter().for_each(|warning| crate::plumbing::workflow::warn(session, warning));
+    }
     for (done, urn) in urns.iter().enumerate() {
         request_action(session, urn, action)
             .await

@@ -3,10 +3,11 @@
 //! The server performs the checks. If there are too many resources, the command goes ahead and each step is
 //! validated on its own.
 
+use std::time::Duration;
+
 use rempart_api::client::ClientError;
 use rempart_api::dry_run::MAX_WRITES;
-use rempart_api::workflow::{Batch, BatchWrite, Mode};
-use rempart_api::{Kind, Problem, ProblemType, Urn};
+use rempart_api::{Problem, ProblemType, Urn};
 use serde_json::Value;
 
 use crate::plumbing::failure::{Exit, Failure, NOTHING_CHANGED, Result};
@@ -37,42 +38,35 @@ pub(crate) async fn check_writes(session: &Session<'_>, verb: &str, writes: &[(U
     }
 }
 
-/// Returns whether a load balancer or a budget can depend on a resource. For others, the server has no warnings that are worth a request.
-fn can_have_warnings(urn: &Urn) -> bool {
-    urn.kind() == Kind::Certificate
-        || rempart_api::billing::Item::of(urn.kind()).is_some()
-        || urn.kind().info().provider == rempart_api::Provider::Network
+/// Returns the server's warnings about writes. A refusal or a failure is left to the requests themselves.
+async fn warnings_of(session: &Session<'_>, writes: &[(Urn, Value)]) -> Vec<String> {
+    let client = session.client.clone().with_retries(Duration::ZERO);
+    Box::pin(client.dry_run_with_warnings(writes)).await.unwrap_or_default().1
 }
 
-/// Prints the server's warnings about a single PUT. A refusal is left to the PUT itself.
+/// Returns the server's warnings about the deletion of all of `urns`.
+pub(crate) async fn deletion_warnings(session: &Session<'_>, urns: &[Urn]) -> Vec<String> {
+    warnings_of(session, &Vec::from_iter(urns.iter().map(|urn| (urn.clone(), Value::Null)))).await
+}
+
+/// Returns the server's warnings about an action on all of `instances`.
+pub(crate) async fn action_warnings(session: &Session<'_>, instances: &[Urn], action: &str) -> Vec<String> {
+    let client = session.client.clone().with_retries(Duration::ZERO);
+    Box::pin(client.action_warnings(instances, action)).await.unwrap_or_default()
+}
+
+/// Prints the server's warnings about a single PUT.
 pub(crate) async fn warn_of_write(session: &Session<'_>, urn: &Urn, body: &Value) {
-    if can_have_warnings(urn) {
-        let client = session.client.clone().with_retries(std::time::Duration::ZERO);
-        let (_, warnings) =
-            Box::pin(client.dry_run_with_warnings(&[(urn.clone(), body.clone())])).await.unwrap_or_default();
-        warnings.iter().for_each(|warning| warn(session, warning));
-    }
+    warnings_of(session, &[(urn.clone(), body.clone())])
+        .await
+        .iter()
+        .for_each(|warning| warn(session, warning));
 }
 
 /// Prints the server's warnings about the deletion of all of `urns`, except for those in `shown`.
 pub(crate) async fn warn_of_deletions(session: &Session<'_>, urns: &[Urn], shown: &[&String]) {
-    let mut batch = Batch::default();
-    for urn in urns.iter().filter(|urn| can_have_warnings(urn)) {
-        let deletion = BatchWrite {
-            path: format!("/providers/{}/{}", urn.kind().info().provider.id(), urn.path()),
-            delete: true,
-            ..BatchWrite::default()
-        };
-        batch.writes.push(deletion);
-    }
-    if !batch.writes.is_empty() {
-        let client = session.client.clone().with_retries(std::time::Duration::ZERO);
-        let plan = Box::pin(client.batch(&batch, &Mode::DryRun)).await.unwrap_or_default();
-        plan.warnings
-            .iter()
-            .filter(|warning| !shown.contains(warning))
-            .for_each(|warning| warn(session, warning));
-    }
+    let warnings = deletion_warnings(session, urns).await;
+    warnings.iter().filter(|warning| !shown.contains(warning)).for_each(|warning| warn(session, warning));
 }
 
 /// Fails if one of several resources does not exist. A caller may lack the permission to read them.

@@ -9,6 +9,7 @@
 //! A dry run is the same plan without the proposal.
 
 mod rehearsal;
+mod warnings;
 
 use rempart_api::workflow::Workflow;
 use rempart_api::{Kind, Urn};

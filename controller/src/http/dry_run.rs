@@ -1,4 +1,4 @@
-//! `rempart.dry-run`: validates each write of a list as a separate PUT, checks permissions for a list of requests, and previews
+//! `rempart.dry-run`: validates each write of a list as a separate request, checks permissions for a list of requests, and previews
 //! migrations and drains.
 
 use axum::http::{HeaderMap, Method};
@@ -129,12 +129,12 @@ fn route(caller: &Caller, path: &str) -> Result<Route, ApiError> {
     Ok(route)
 }
 
+fn parse_method(name: &str) -> Result<Method, ApiError> {
+    name.to_ascii_uppercase().parse().map_err(|_| ApiError::MethodNotAllowed("GET, PUT, POST, DELETE"))
+}
+
 fn check_right(run: &service::DryRun, caller: &Caller, request: &PlannedRequest) -> Result<(), ApiError> {
-    let method = request
-        .method
-        .to_ascii_uppercase()
-        .parse()
-        .map_err(|_| ApiError::MethodNotAllowed("GET, PUT, POST, DELETE"))?;
+    let method = parse_method(&request.method)?;
     let target = match route(caller, &request.path)?.target {
         RouteTarget::Collection(all) if method == Method::PUT => {
             RouteTarget::Item(run.writable_in(caller, &all))
@@ -157,9 +157,15 @@ fn validate_write(
     let route = route(caller, &write.path)?;
     let confirmed =
         if route.is_shared_tenant_by_alias { headers::check_shared_tenant_confirmed(sent) } else { Ok(()) };
-    let mut call = route.target.call(&Method::PUT)?;
-    let Call::Put { urn, .. } = &call else {
-        return Err(ApiError::BadRequest("a dry run accepts only writes to resources".into()));
+    let mut call = route.target.call(&parse_method(write.method.as_deref().unwrap_or("PUT"))?)?;
+    let urn = match &call {
+        Call::Put { urn, .. } => urn,
+        Call::Delete { .. } | Call::Power { .. } | Call::Instance { .. } => {
+            run.check_right(caller, &call)?;
+            confirmed?;
+            return run.write(caller, call).map_err(ApiError::Service);
+        }
+        _ => return Err(ApiError::BadRequest("a dry run accepts only writes to resources".into())),
     };
     match confirmed.and_then(|()| body::read_put(urn, region, &write.body)) {
         Ok((parsed, unknown)) => {

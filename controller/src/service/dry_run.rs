@@ -61,7 +61,7 @@ impl DryRun {
 
     /// Returns the warnings about the accepted writes as a whole.
     pub fn warnings(&self, caller: &Caller) -> Vec<Message> {
-        let mut warnings = self.state.balancer_warnings(&self.before, self.written.iter(), &caller.subject);
+        let mut warnings = self.state.service_warnings(&self.before, self.written.iter(), &caller.subject);
         let specs = self.written.iter().filter_map(|urn| Some(&self.state.get(urn)?.spec));
         warnings.extend(self.service.warn_of_missing_authority(specs));
         warnings.extend(self.spending().warnings());

@@ -17,6 +17,7 @@ async fn dialogs_lose_no_change_and_leave_nothing_behind() {
     fixture.browser.sees("Workspaces").await;
     form_writes_only_its_changes_and_shows_conflicts(&fixture).await;
     cancelled_upload_leaves_nothing(&fixture).await;
+    deletion_warns_of_a_schedule_which_a_form_repairs(&fixture).await;
     editor_asks_before_it_loses_text(&fixture).await;
     fixture.browser.go(&fixture.sign_in_link("operator").await).await;
     fixture.browser.sees("Status").await;
@@ -79,6 +80,33 @@ async fn cancelled_upload_leaves_nothing(fixture: &Fixture) {
     browser.sees("No images yet").await;
     begin().await;
     browser.sees("Creating image disk").await;
+}
+
+async fn deletion_warns_of_a_schedule_which_a_form_repairs(fixture: &Fixture) {
+    let browser = &fixture.browser;
+    for name in ["old", "kept"] {
+        fixture
+            .create(Kind::BlockStorage, "w", name, json!({ "spec": { "sizeGB": 1, "skuRef": "le500" } }))
+            .await;
+    }
+    let spec = json!({ "spec": { "blockStorageRefs": ["block-storages/old", "block-storages/kept"] } });
+    fixture.create(Kind::BackupSchedule, "w", "daily", spec).await;
+    fixture.go("/t/acme/w/w/volumes").await;
+    fixture.click_in_row("old", "Delete").await;
+    browser.fill("This cannot be undone", "old").await;
+    browser.click("Delete").await;
+    browser.sees("schedule daily names").await;
+    fixture.confirm("Continue anyway").await;
+    fixture.go("/t/acme/w/w/backups").await;
+    browser.click("Edit sources").await;
+    browser.fill("old", "").await;
+    fixture.confirm("Save").await;
+    let schedule =
+        fixture.lab.alice.get(&Urn::in_workspace(Kind::BackupSchedule, "acme", "w", "daily")).await;
+    assert_eq!(
+        schedule.expect("it is there").spec["blockStorageRefs"],
+        json!([{ "resource": "block-storages/kept" }])
+    );
 }
 
 async fn editor_asks_before_it_loses_text(fixture: &Fixture) {

@@ -251,6 +251,21 @@ async fn plan_warns_about_exceeded_quotas() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn plan_warns_about_the_deletion_of_a_scheduled_volume() {
+    let fixture = fixture().await;
+    let config = object(json!({ "workspace": "w", "name": "data", "size_gb": 1, "sku_ref": "skus/LE500" }));
+    let state = fixture.provider().await.create(VOLUME, &config).await;
+    let schedule = Urn::in_workspace(Kind::BackupSchedule, "acme", "w", "daily");
+    fixture
+        .alice
+        .put(&schedule, &json!({ "spec": { "blockStorageRefs": ["data"] } }))
+        .await
+        .expect("a schedule");
+    let warnings = fixture.provider().await.plan_to_delete(VOLUME, &state).await;
+    assert!(matches!(&warnings[..], [one] if one.summary.contains("schedule daily")), "{warnings:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn plan_warns_about_a_new_rule_open_to_all_sources_and_ports() {
     let fixture = fixture().await;
     let mut provider = fixture.provider().await;

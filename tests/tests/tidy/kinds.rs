@@ -55,7 +55,8 @@ const FOREIGN_KINDS: Exceptions = &[
     ("audit", "Nic PublicIp SecurityGroup"),
     ("composite", "ModelEndpoint"),
     ("invariants", "AddressPool Model Network Nic PublicIp Subnet"),
-    ("workflow", "BackupSchedule"),
+    ("workflow", "BackupSchedule InternetGateway Nic Role RoleAssignment RouteTable Subnet"),
+    ("workflow", "SecurityGroup SecurityGroupRule"),
 ];
 
 /// Returns the identifiers that follow `prefix` in `code`, with their offsets.

@@ -65,14 +65,15 @@ const RETRIES = 5;
 const pause = (ms: number) => new Promise((done) => setTimeout(done, ms));
 
 export async function call<T>(request: Request, signal?: AbortSignal, onRetry?: OnRetry): Promise<T> {
+  const isRepeatable = request.method !== "POST" || /^\/providers\/rempart\.dry-run\/|\?dryRun=true$/.test(request.path);
   for (let attempt = 0; ; attempt++) {
     const response = await send(request, signal).catch((error: unknown) => {
-      if (signal?.aborted || attempt >= RETRIES || request.method === "POST") throw unreachable(error);
+      if (signal?.aborted || attempt >= RETRIES || !isRepeatable) throw unreachable(error);
       return undefined;
     });
     if (response?.status === 401 && attempt < RETRIES) {
       await signInAgain();
-    } else if (response && (response.status !== 503 || attempt >= RETRIES || request.method === "POST")) {
+    } else if (response && (response.status !== 503 || attempt >= RETRIES || !isRepeatable)) {
       return read<T>(response);
     } else {
       // The controller may have just lost its leader, or be in the middle of a replacement.

@@ -8,15 +8,25 @@ import { apiPath } from "./path";
 import { Dormant, useLoaded } from "./poll";
 import type { DryRunAnswer, Verdict, ResourceWrite } from "./resource";
 import { useTick } from "./tick";
+import { isWorkflow, planWorkflow } from "./workflow";
 
 const report = (about: "rights" | "writes", body: unknown) =>
   call<DryRunAnswer>({ method: "POST", path: `/providers/rempart.dry-run/v1/${about}`, body }).then(rememberWarnings);
 
 const dryRun = async (about: "rights" | "writes", body: unknown) => (await report(about, body)).answers;
 
-/** Returns the warnings about a write. A write that would be refused has none. */
-export const warningsOf = async ({ ref, body }: ResourceWrite) =>
-  (await report("writes", { writes: [{ path: apiPath(ref), body }] })).warnings ?? [];
+/** Returns the server's warnings about requests. One that it would refuse has none, and reports the refusal when it is sent. */
+export async function warningsOf(requests: readonly Request[]): Promise<string[]> {
+  const changes = requests.filter(({ path }) => path.startsWith("/providers/"));
+  const writes = changes.filter((request) => !isWorkflow(request)).map(({ method, path, body }) => ({ method, path, body }));
+  const answers: Promise<{ warnings?: string[] }>[] = changes.filter(isWorkflow).map((request) => planWorkflow(request));
+  if (writes.length) answers.push(report("writes", { writes }));
+  const ignoreRefusal = (error: unknown) => {
+    if (error instanceof Problem && [400, 403, 404, 409, 413, 422].includes(error.status)) return { warnings: [] };
+    throw error;
+  };
+  return (await Promise.all(answers.map((answer) => answer.catch(ignoreRefusal)))).flatMap(({ warnings = [] }) => warnings);
+}
 
 /** A request that an action needs permission for. */
 export type RequiredPermission = Pick<Request, "method" | "path">;

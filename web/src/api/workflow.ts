@@ -24,6 +24,8 @@ export const batchRequest = (...writes: api.BatchWrite[]): Request => ({
   body: { writes },
 });
 
+export const isWorkflow = ({ path }: Request) => path.startsWith("/providers/rempart.workflow/");
+
 /** Returns the changes that a workflow would make. */
 export const planWorkflow = (request: Request, signal?: AbortSignal) =>
   call<api.Plan>({ ...request, path: `${request.path}?dryRun=true` }, signal).then(rememberWarnings);

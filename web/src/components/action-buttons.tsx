@@ -10,7 +10,7 @@ import { DialogButton, type Attempt, type DialogButtonProps } from "./dialog";
 import { dialog } from "./opening";
 
 type Any = Resource<unknown, unknown>;
-type Props = Omit<DialogButtonProps, "task" | "snippets" | "warnsOf"> & Omit<Snippets, "requests">;
+type Props = Omit<DialogButtonProps, "task" | "snippets"> & Omit<Snippets, "requests">;
 
 /** Sends one request after a confirmation. */
 export const RequestButton = ({ request, rempart = "", terraform = "", ...props }: Props & { request: Request }) => (
@@ -21,14 +21,12 @@ interface ChangeProps<R> extends Omit<Props, "view"> {
   view: R;
   /** Returns the new content. It receives the latest version, which may be newer than `view`. */
   edit: (latest: R) => Body;
-  /** Whether the server's warnings are shown before the resource is changed. */
-  warns?: boolean;
   /** The content that counts as unchanged, if that is not the stored one. */
   untouched?: Body;
 }
 
 /** Changes one resource. `rempart` and `terraform` replace the generic snippets, and an empty text omits one. */
-export const ChangeButton = dialog(<R extends Any>({ view, edit, warns, untouched = bodyOf(view), ...props }: ChangeProps<R>) => {
+export const ChangeButton = dialog(<R extends Any>({ view, edit, untouched = bodyOf(view), ...props }: ChangeProps<R>) => {
   const { kind, ref } = view.metadata;
   const body = edit(view);
   const generic = writeSnippets(kind, ref, body);
@@ -46,7 +44,6 @@ export const ChangeButton = dialog(<R extends Any>({ view, edit, warns, untouche
       {...props}
       view={view}
       snippets={{ ...generic, rempart, terraform }}
-      warnsOf={warns ? { ref, body } : undefined}
       findsConflicts
       task={task}
     />

@@ -9,7 +9,6 @@ import type { Snippets } from "./commands";
 import { Checkbox } from "./field";
 import { dialog } from "./opening";
 import { Badge } from "./state";
-import { Warnings } from "./warnings";
 
 /** An action on one row, ready to be confirmed. */
 export interface PreparedAction {
@@ -101,6 +100,9 @@ const BulkButton = dialog(<R,>({ rows, nameOf, action }: Omit<Props<R>, "actions
       isSilent
       disabledReason={prepared ? undefined : t.loading}
       snippets={prepared && mergeSnippets(ready.map(({ snippets }) => snippets))}
+      // The server judges the rows together, because they may be the last members of a load balancer.
+      requests={hasRun ? [] : rows.map(action.requires)}
+      warnings={[...new Set(ready.flatMap(({ warnings = [] }) => warnings))]}
       task={run}
     >
       <p>{action.description}</p>
@@ -119,7 +121,6 @@ const BulkButton = dialog(<R,>({ rows, nameOf, action }: Omit<Props<R>, "actions
           );
         })}
       </ul>
-      <Warnings warnings={[...new Set(ready.flatMap(({ warnings = [] }) => warnings))]} />
     </DialogButton>
   );
 });

@@ -19,8 +19,6 @@ interface Props extends Pick<DialogButtonProps, "label" | "kind" | "title" | "bl
   rempart?: string;
   /** Whether data that `resource` depends on is still loading. */
   isPending?: boolean;
-  /** Whether the server's warnings are shown before the resource is created. */
-  warns?: boolean;
   confirm?: string;
   onCreated?: (ref: string) => void;
 }
@@ -44,7 +42,7 @@ export function useNewResource(resource: ResourceWrite, read: Props["read"], rem
   return { draft, written, snippets: { ...createSnippets(written), ...(rempart && !draft.extras.length && { rempart }) } };
 }
 
-export const CreateButton = dialog(({ resource, read, rempart, onCreated, isPending, warns, confirm = t.create, ...props }: Props) => {
+export const CreateButton = dialog(({ resource, read, rempart, onCreated, isPending, confirm = t.create, ...props }: Props) => {
   const { draft, written, snippets } = useNewResource(resource, read, rempart, isPending);
   return (
     <DialogButton
@@ -53,7 +51,6 @@ export const CreateButton = dialog(({ resource, read, rempart, onCreated, isPend
       confirm={confirm}
       draft={draft}
       snippets={snippets}
-      warnsOf={warns ? written : undefined}
       task={() => create(written.ref, written.body)}
       onDone={() => onCreated?.(written.ref)}
     />

@@ -2,12 +2,12 @@
 
 import type { ComponentChildren } from "preact";
 import { useContext, useEffect, useId, useRef, useState } from "preact/hooks";
-import { Problem, find } from "../api/call";
+import { Problem, find, type Request } from "../api/call";
 import { Conflict, bodyOf, checkAccepted, differences, replacementOf, type Difference } from "../api/change";
 import { writePermission, type RequiredPermission } from "../api/dry-run";
 import { siblings } from "../api/path";
 import { Dormant, useLoaded } from "../api/poll";
-import type { Resource, ResourceWrite } from "../api/resource";
+import type { Resource } from "../api/resource";
 import { tick } from "../api/tick";
 import { t } from "../locales";
 import { Button, ErrorNotice, type ButtonProps } from "./button";
@@ -76,8 +76,10 @@ interface DialogProps {
   staysOpen?: boolean;
   /** Omits the confirmation, because the dialog has shown the results itself. */
   isSilent?: boolean;
-  /** The PUT that `task` makes. If its dry run has warnings, the dialog shows them and asks again. */
-  warnsOf?: ResourceWrite | undefined;
+  /** The requests of `task`, if they are not those of the snippets. If the server warns of them, the dialog asks again. */
+  requests?: readonly Request[];
+  /** The warnings that are known before the confirmation. */
+  warnings?: readonly string[] | undefined;
   /** Whether `task` itself finds the concurrent changes that matter. Otherwise the dialog shows all of them. */
   findsConflicts?: boolean;
   task: (attempt: Attempt) => Promise<unknown>;
@@ -92,13 +94,14 @@ async function changesSince(view: Resource<unknown, unknown>): Promise<Differenc
 }
 
 /** A modal dialog that explains an action and runs it on confirmation. */
-function Dialog({ title, children, confirm, danger, snippets, draft, typed, warnsOf, view, onClose, ...props }: DialogProps & Opening) {
+function Dialog({ title, children, confirm, danger, snippets, draft, typed, view, onClose, ...props }: DialogProps & Opening) {
   const element = useRef<HTMLDialogElement>(null);
   const { busy, problem, run } = useTask();
   const [text, setText] = useState("");
   const [conflicts, setConflicts] = useState<readonly Difference[]>([]);
   const [closing] = useState(() => new AbortController());
-  const { warnings, mayWrite } = useWriteWarnings(JSON.stringify(warnsOf));
+  const { requests = snippets?.requests ?? [], warnings: known = [] } = props;
+  const { warnings, mayWrite } = useWriteWarnings(JSON.stringify(requests), known);
   const heading = useId();
   useEffect(() => {
     const before = document.activeElement;
@@ -120,7 +123,7 @@ function Dialog({ title, children, confirm, danger, snippets, draft, typed, warn
   const carryOut = async () => {
     await draft?.check();
     if (view && !props.findsConflicts) checkAccepted(await changesSince(view), conflicts);
-    if (warnsOf && !(await mayWrite(warnsOf))) return;
+    if (!(await mayWrite(requests))) return;
     closing.signal.throwIfAborted();
     await props.task({ signal: closing.signal, accepted: conflicts });
     // A request that was already sent cannot be cancelled, so its success is reported even if the dialog has closed.
@@ -155,7 +158,7 @@ function Dialog({ title, children, confirm, danger, snippets, draft, typed, warn
           </label>
         )}
         {conflicts.length > 0 && <ConflictNotice changes={conflicts} />}
-        <Warnings warnings={warnings} />
+        <Warnings warnings={[...known, ...warnings]} />
         <ErrorNotice>{problem}</ErrorNotice>
         {snippets && <Commands snippets={snippets} />}
         <div class="row end">

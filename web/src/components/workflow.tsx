@@ -17,7 +17,6 @@ import { DialogButton, errorMessage, type DialogButtonProps } from "./dialog";
 import { money } from "./format";
 import { dialog } from "./opening";
 import { deletionBlocker } from "./resource";
-import { Warnings } from "./warnings";
 
 export interface Preview {
   /** The latest plan. While `isLoading`, it is that of an earlier request. */
@@ -108,6 +107,8 @@ export const WorkflowButton = dialog(({
       {...props}
       disabledReason={props.disabledReason ?? (isLoading ? t.loading : problem)}
       snippets={request && { ...equivalents(plan), requests: [shownRequest ?? request] }}
+      requests={[]}
+      warnings={plan?.warnings}
       task={task}
     >
       {children}
@@ -117,7 +118,6 @@ export const WorkflowButton = dialog(({
           <b>{Number(increase) ? t.costsMore(money(increase, currency)) : t.costsLess(money(decrease, currency))}</b>
         </p>
       ))}
-      <Warnings warnings={plan?.warnings} />
       <ErrorNotice>{problem}</ErrorNotice>
     </DialogButton>
   );

@@ -61,7 +61,7 @@ export const en = {
   createFromYaml: "Create from YAML",
   createFromYamlHint: "The editor opens with a minimal manifest. Missing fields are marked when you create the resource.",
   openEditor: "Open editor",
-  deleteResourceHint: "The resource will be deleted permanently. It cannot be deleted while other resources use it.",
+  deleteResourceHint: "The resource will be deleted permanently.",
   noResources: "No resources of this type. Create one from a YAML template, or choose another type.",
   fullResource: "Full resource, including status",
   line: (number: number) => `Line ${number}`,

@@ -63,8 +63,7 @@ export const fr: typeof en = {
   createFromYaml: "Créer en YAML",
   createFromYamlHint: "L’éditeur s’ouvre sur un manifeste minimal. Les champs manquants sont signalés au moment de la création.",
   openEditor: "Ouvrir l’éditeur",
-  deleteResourceHint:
-    "La ressource sera supprimée définitivement. La suppression est impossible tant que d’autres ressources l’utilisent.",
+  deleteResourceHint: "La ressource sera supprimée définitivement.",
   noResources: "Aucune ressource de ce type. Créez-en une à partir d’un modèle YAML, ou choisissez un autre type.",
   fullResource: "Ressource complète, avec son état",
   line: (number) => `Ligne ${number}`,

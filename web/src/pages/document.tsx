@@ -56,7 +56,7 @@ export function Document() {
     try {
       written = fromYaml(text ?? "");
       await checkFields([{ ref, body: written.body }]);
-      if (!(await mayWrite({ ref, body: written.body }))) return;
+      if (!(await mayWrite([{ method: "PUT", path: apiPath(ref), body: written.body }]))) return;
       if (current?.metadata.kind === "backup-schedule") {
         const request = await planRetentionChange({ ref, body: written.body }, version);
         if (request) return setUnconfirmed(request);

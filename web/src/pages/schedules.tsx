@@ -1,15 +1,18 @@
 // Backup schedules: interval, time of day, retention, and the volumes or instances covered.
 
+import { merged, withSpec } from "../api/change";
 import { collection, nameOf, type Scope } from "../api/path";
 import type { BackupSchedule, BackupScheduleSpec } from "../api/resource";
+import { EditButton } from "../components/action-buttons";
 import { NameChoices } from "../components/choices";
-import { deleteColumn, nameColumn } from "../components/columns";
+import { actionsColumn, nameColumn } from "../components/columns";
 import { CreateButton } from "../components/create-button";
 import { asList, asTarget, asText } from "../components/draft";
 import { NameField, NumberField, Select, TextField, useForm } from "../components/field";
 import { dateTime, duration, formatList, number } from "../components/format";
 import { Listing, type Column } from "../components/listing";
 import { dialog } from "../components/opening";
+import { DeleteButton } from "../components/resource";
 import { Heading } from "../components/section";
 import { t } from "../locales/tenant";
 import { Bucket, Quiesce, optionsOf } from "./backup-options";
@@ -55,8 +58,49 @@ const columns: () => Column<BackupSchedule>[] = () => [
     ),
   },
   { title: t.source, cell: ({ spec }) => sourcesOf(spec), wide: true },
-  deleteColumn(t.deleteScheduleHint),
+  actionsColumn((view) => (
+    <div class="row end">
+      {(view.spec.instanceRefs ?? view.spec.blockStorageRefs) && <EditSources view={view} />}
+      <DeleteButton view={view} hint={t.deleteScheduleHint} />
+    </div>
+  )),
 ];
+
+const SOURCES = [
+  ["instanceRefs", "instances"],
+  ["blockStorageRefs", "block-storages"],
+] as const;
+
+/** Changes the instances and volumes that a schedule names. Those that no longer exist are listed too, so that they can be removed. */
+const EditSources = dialog(({ view }: { view: BackupSchedule }) => {
+  const { tenant = "", workspace, name } = view.metadata;
+  const { form, bind } = useForm({ instanceRefs: sourceNames(view, "instanceRefs"), blockStorageRefs: sourceNames(view, "blockStorageRefs") });
+  const edit = (now: BackupSchedule) => {
+    const lists = SOURCES.map(([field, kind]) => {
+      const names = merged(sourceNames(view, field), sourceNames(now, field), form[field]);
+      return [field, names.length ? names.map((source) => ({ resource: `${kind}/${source}` })) : undefined];
+    });
+    return withSpec(now, Object.fromEntries(lists));
+  };
+  // A schedule without sources would back up everything.
+  const isEmpty = !form.instanceRefs.length && !form.blockStorageRefs.length && !view.spec.allInstances && !view.spec.allVolumes;
+  return (
+    <EditButton
+      view={view}
+      label={t.editSources}
+      kind="quiet"
+      title={t.labelled(t.editSources, name)}
+      disabledReason={isEmpty ? t.emptySelection.instances : undefined}
+      edit={edit}
+    >
+      {SOURCES.map(([field, kind]) => (
+        <NameChoices key={field} label={t.coverage[kind]} collection={collection(kind, { tenant, workspace })} {...bind(field)} />
+      ))}
+    </EditButton>
+  );
+});
+
+const sourceNames = ({ spec }: BackupSchedule, field: (typeof SOURCES)[number][0]) => (spec[field] ?? []).map(asTarget);
 
 export function Schedules({ scope }: { scope: Scope }) {
   return (

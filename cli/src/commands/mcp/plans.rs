@@ -13,6 +13,7 @@ use super::queries::kind;
 use crate::commands::apply;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::kinds::full_name;
+use crate::plumbing::preflight;
 use crate::plumbing::session::Session;
 
 #[derive(Debug, Default)]
@@ -43,6 +44,14 @@ impl Plans {
             description.extend(report.monthly_cost.iter().map(|change| format!("\n{change}")));
             description += &warnings(&report.warnings);
         }
+        let found = match &plan.step {
+            Step::Delete => preflight::deletion_warnings(session, std::slice::from_ref(&plan.urn)).await,
+            Step::Act(action) => {
+                preflight::action_warnings(session, std::slice::from_ref(&plan.urn), action).await
+            }
+            Step::Write(_) | Step::Workflow { .. } => Vec::new(),
+        };
+        description += &warnings(&found);
         let id = uuid::Uuid::new_v4().simple().to_string();
         let mut plans = self.0.lock();
         plans.retain(|_, (created_at, _)| created_at.elapsed() < PLAN_TTL);

@@ -92,7 +92,7 @@ impl Planner<'_> {
     pub fn finish(mut self) -> Result<Planned, Refusal> {
         self.check_quotas()?;
         self.state.check_agents(self.before, self.steps.iter().map(BatchStep::urn))?;
-        self.warnings.extend(self.state.balancer_warnings(
+        self.warnings.extend(self.state.service_warnings(
             self.before,
             self.steps.iter().map(BatchStep::urn),
             self.context.actor,

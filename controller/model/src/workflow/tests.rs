@@ -7,6 +7,7 @@ mod offline;
 mod owners;
 mod restore;
 mod round_trip;
+mod warnings;
 
 use rempart_api::{ErrorCode, Kind, Urn};
 use serde_json::{Value, json};

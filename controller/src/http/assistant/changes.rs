@@ -50,8 +50,15 @@ impl InProcessClient {
         let Some(mut plan) = plan else { return Ok(summary) };
         let mut complete = plan.clone();
         complete.keep_secrets(existing.as_ref());
-        if let Some(body) = complete.put_body() {
-            summary += &warnings(&self.try_write(&plan.urn, body).await.map_err(refused)?);
+        let path = path_of(&plan.urn);
+        let write = match &complete.step {
+            Step::Write(body) => Some(Write::new(path, body.clone())),
+            Step::Delete => Some(Write::new(path, Value::Null)),
+            Step::Act(action) => Some(Write::action(&path, action)),
+            Step::Workflow { .. } => None,
+        };
+        if let Some(write) = write {
+            summary += &warnings(&self.try_write(write).await.map_err(refused)?);
         }
         if let Some(user_data) = plan.user_data_mut() {
             *user_data = digest_of(user_data);
@@ -123,8 +130,9 @@ impl InProcessClient {
     }
 
     /// Makes a dry run, and returns its warnings.
-    async fn try_write(&self, urn: &Urn, body: &Value) -> ToolResult<Vec<String>> {
-        let body = Some(json!(DryRun { writes: vec![Write { path: path_of(urn), body: body.clone() }] }));
+    async fn try_write(&self, write: Write) -> ToolResult<Vec<String>> {
+        let is_put = write.method.is_none();
+        let body = Some(json!(DryRun { writes: vec![write] }));
         let text = self
             .send(ApiCall { body, ..ApiCall::new(Method::POST, dry_run::PATH) })
             .await
@@ -134,6 +142,8 @@ impl InProcessClient {
         answers
             .into_iter()
             .find_map(|verdict| verdict.problem)
+            // The obstacle to a deletion or an action may be gone when the plan is carried out.
+            .filter(|_| is_put)
             .map_or(Ok(warnings), |problem| Err(problem.detail))
     }
 

@@ -150,7 +150,15 @@ async fn resize_and_rebuild_need_a_current_plan(alice: &CliUser, assistant: &mut
 async fn deletion_keeps_protected_parts(alice: &CliUser, assistant: &mut Transport<'_>) {
     let name = assistant.name();
     let (delete, data) = (assistant.action("delete-with-parts", &json!({})), format!("{name}-data"));
-    assistant.plan(json!({ "action": "delete", "kind": "vm", "name": name }), &["addresses are kept"]).await;
+    let (metadata, sources) =
+        (json!({ "kind": "backup-schedule", "name": name }), [format!("instances/{name}")]);
+    apply(alice, &json!({ "metadata": metadata, "spec": { "instanceRefs": sources } }));
+    let warning = "will no longer back it up";
+    assistant
+        .plan(json!({ "action": "delete", "kind": "vm", "name": name }), &["addresses are kept", warning])
+        .await;
+    assert!(alice.run(&format!("delete vm {name}")).stderr.contains(warning), "the CLI warns before it asks");
+    alice.succeeds(&format!("delete backup-schedule {name} --yes"));
     let stale = assistant.plan(delete.clone(), &[&format!("- delete volume \"{data}\"")]).await;
     let mut volume = json_of(alice, &format!("volume {data}"));
     volume["extensions"][DELETION_PROTECTION] = json!(ON);

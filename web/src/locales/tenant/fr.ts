@@ -344,6 +344,9 @@ export const tenant: typeof en = {
   noPublicIps:
     "Vous n’avez pas encore d’IP publique. Toute nouvelle instance en reçoit une par défaut, qui la rend joignable depuis Internet.",
   move: "Déplacer",
+  loadBalancer: "Répartiteur de charge",
+  chooseBalancer: "Saisissez le nom d’un répartiteur de charge.",
+  editSources: "Modifier les sources",
   movePublicIpHint: "L’instance actuelle ne sera plus accessible à cette adresse.",
   detachPublicIpHint: "L’instance ne sera plus accessible à cette adresse. L’adresse vous reste réservée.",
   deletePublicIpHint: "L’adresse sera libérée et pourra être attribuée à un autre client.",

@@ -35,7 +35,6 @@ export const RequestCertificate = dialog(({ scope }: { scope: Scope }) => {
       resource={{ ref, body: { spec: { domains } } }}
       read={(name, spec) => (setName(name), setText(asList(spec.domains).map(asText).join("\n")))}
       rempart={requestCommand(ref, domains)}
-      warns
       onCreated={(created) => navigate(certificateUrl(scope, nameOf(created)))}
     >
       <NameField value={name} onValue={setName} placeholder="shop" />
@@ -53,7 +52,6 @@ export const EditDomains = dialog(({ view }: { view: Certificate }) => {
       view={view}
       label={t.editDomains}
       edit={(latest) => withDomains(latest, domains)}
-      warns
       rempart={requestCommand(view.metadata.ref, domains)}
     >
       <DomainsField label={t.domains} hint={t.domainsHint} required value={text} onValue={setText} />
@@ -72,7 +70,6 @@ export function RetryOrder({ view }: { view: Certificate }) {
     <DialogButton
       label={t.retryOrder}
       snippets={{ rempart: requestCommand(view.metadata.ref, domains), requests }}
-      warnsOf={{ ref: view.metadata.ref, body: bodyOf(view) }}
       task={() => change<Certificate>(view.metadata.ref, bodyOf)}
     >
       <p>{t.retryOrderHint}</p>

@@ -38,7 +38,7 @@ export const UploadCertificate = dialog(({ scope, view }: { scope: Scope; view?:
         rempart: cliIn(scope, "certificate", "upload", nameOf(ref), ...flags),
         requests: [view ? { method: "PUT", path: apiPath(ref), body: shown } : createRequest(ref, shown)],
       }}
-      warnsOf={{ ref, body: bodyOf({ ...view, spec }) }}
+      requests={[{ method: "PUT", path: apiPath(ref), body: bodyOf({ ...view, spec }) }]}
       task={() => (view ? change<Certificate>(ref, (latest) => bodyOf({ ...latest, spec })) : create(ref, { spec }))}
       onDone={view ? undefined : () => navigate(certificateUrl(scope, name))}
     >

@@ -149,6 +149,7 @@ export const Upload = dialog(({ tenant }: { tenant: string }) => {
     <DialogButton
       label={t.uploadImage}
       disabledReason={disabledReason}
+      requests={[]}
       requires={createPermission(images)}
       snippets={{
         // The CLI creates an ISO image only from a file that it recognises.

@@ -43,7 +43,7 @@ const EditGroups = dialog(({ view }: { view: Nic }) => {
   const wanted = (now: Nic) => [...new Set([...groupsOf(now), ...Object.keys(ticks)])].filter((item) => ticks[item] ?? true);
   const edit = (now: Nic) => withSpec(now, { securityGroupRefs: wanted(now).map((resource) => ({ resource })) });
   return (
-    <EditButton view={view} label={t.edit} kind="quiet" title={t.securityGroupsOf(view.metadata.name)} edit={edit} warns>
+    <EditButton view={view} label={t.edit} kind="quiet" title={t.securityGroupsOf(view.metadata.name)} edit={edit}>
       <p>{t.securityGroupsHint}</p>
       {[...new Set([...groupsOf(view), ...offered.map(({ metadata }) => metadata.ref)])].sort().map((group) => (
         <Checkbox

@@ -22,7 +22,7 @@ export function Labels({ view, isEditable }: { view: Instance; isEditable: boole
 const EditLabels = dialog(({ view }: { view: Instance }) => {
   const [text, setText] = useState(asLines(view.labels ?? {}).join("\n"));
   return (
-    <EditButton view={view} label={t.editLabels} kind="quiet" edit={(now) => bodyOf({ ...now, labels: parseLabels(text) })} warns>
+    <EditButton view={view} label={t.editLabels} kind="quiet" edit={(now) => bodyOf({ ...now, labels: parseLabels(text) })}>
       <TextArea label={t.labels} rows={5} placeholder="env=prod" hint={t.labelsHint} value={text} onValue={setText} />
     </EditButton>
   );

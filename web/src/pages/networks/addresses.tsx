@@ -1,16 +1,18 @@
 // Public IPs and the instances or NAT gateways that they are attached to.
 
 import { useState } from "preact/hooks";
+import { find } from "../../api/call";
 import { createPermission } from "../../api/dry-run";
-import { collection, metadataOf, resolve } from "../../api/path";
-import type { Instance, PublicIp } from "../../api/resource";
+import { collection, metadataOf, nameOf, resolve } from "../../api/path";
+import { useLoaded } from "../../api/poll";
+import type { Instance, MoveAddress, NetworkLoadBalancer, PublicIp } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { RequestButton } from "../../components/action-buttons";
 import { actionsColumn, createdColumn, nameColumn, stateColumn } from "../../components/columns";
-import { cliIn } from "../../components/commands";
+import { cliIn, flag } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { asText } from "../../components/draft";
-import { Select, NameField } from "../../components/field";
+import { NameField, Select, useForm } from "../../components/field";
 import { ListFrame } from "../../components/list-frame";
 import type { Column } from "../../components/listing";
 import { RowActions } from "../../components/managed";
@@ -79,48 +81,61 @@ const NewAddress = dialog(({ tenant, workspace }: { tenant: string; workspace: s
   );
 });
 
-/** Returns the dialog props that move a public IP to an instance's primary NIC, or detach it. */
-function moveProps(view: PublicIp, instance?: string) {
-  const { metadata } = view;
-  const { tenant = "", workspace, ref, name, deletedAt } = metadata;
-  const action = instance === undefined ? ["detach", name] : ["move", name, "--instance", instance];
+/** Returns the dialog props that move a public IP, or without a destination detach it. */
+function moveProps(view: PublicIp, destination: MoveAddress) {
+  const { tenant = "", workspace, ref, name } = view.metadata;
+  const flags = Object.entries(destination).map(([kind, target]) => flag(`--${kind}`, target));
   return {
+    view,
     kind: "quiet" as const,
-    blocked: deletedAt ? t.errors.deleting : gatewayBlocker(view),
+    blocked: gatewayBlocker(view),
     requires: createPermission(collection("nics", { tenant, workspace })),
-    request: workflowRequest(ref, "move", instance === undefined ? {} : { instance }),
-    rempart: cliIn(metadata, "public-ip", ...action),
+    request: workflowRequest(ref, "move", destination),
+    rempart: cliIn(view.metadata, "public-ip", flags.length ? "move" : "detach", name, ...flags),
   };
 }
 
 const Move = dialog(({ view }: { view: PublicIp }) => {
   const { tenant = "", workspace } = view.metadata;
   const { attachedTo, ipAddress } = view.status;
-  const [instance, setInstance] = useState("");
+  const { form, set, bind } = useForm({ kind: "instance", name: "" });
+  const isInstance = form.kind === "instance";
+  const targets = collection(isInstance ? "instances" : "network-load-balancers", { tenant, workspace });
+  const ref = `${targets}/${encodeURIComponent(form.name)}`;
+  const found = useLoaded(async () => (isInstance || !form.name ? undefined : find<NetworkLoadBalancer>(ref)), [ref]);
+  const nic = found?.metadata.ref === ref ? nameOf(found.spec.nicRef.resource) : undefined;
   const label = attachedTo ? t.move : t.attach;
   return (
-    <RequestButton {...moveProps(view, instance || "web-1")} label={label} title={`${label} ${ipAddress}`}>
+    <RequestButton
+      {...moveProps(view, isInstance ? { instance: form.name || "web-1" } : { nic: nic ?? "NIC" })}
+      label={label}
+      title={`${label} ${ipAddress}`}
+      disabledReason={isInstance || nic ? undefined : t.chooseBalancer}
+    >
+      <Select
+        label={t.kind}
+        options={[["instance", t.instance], ["balancer", t.loadBalancer]]}
+        value={form.kind}
+        onValue={(kind) => set({ kind, name: "" })}
+      />
       <ResourcePicker<Instance>
-        label={t.instance}
-        collection={collection("instances", { tenant, workspace })}
-        filter={({ spec }) => Boolean(spec.primaryNicRef)}
-        none={t.noInstanceWithNic}
+        key={form.kind}
+        label={isInstance ? t.instance : t.loadBalancer}
+        collection={targets}
+        {...(isInstance && { filter: ({ spec }: Instance) => Boolean(spec.primaryNicRef), none: t.noInstanceWithNic })}
         hint={attachedTo && t.movePublicIpHint}
         required
-        value={instance}
-        onValue={setInstance}
+        {...bind("name")}
       />
     </RequestButton>
   );
 });
 
-function Detach({ view }: { view: PublicIp }) {
-  return (
-    <RequestButton {...moveProps(view)} label={t.detach} title={`${t.detach} ${view.status.ipAddress}`}>
-      <p>{t.detachPublicIpHint}</p>
-    </RequestButton>
-  );
-}
+const Detach = ({ view }: { view: PublicIp }) => (
+  <RequestButton {...moveProps(view, {})} label={t.detach} title={`${t.detach} ${view.status.ipAddress}`}>
+    <p>{t.detachPublicIpHint}</p>
+  </RequestButton>
+);
 
 function Delete({ view }: { view: PublicIp }) {
   const { name } = view.metadata;

@@ -55,7 +55,6 @@ function Rules({ view, direction }: { view: SecurityGroup; direction: Rule["dire
       danger
       confirm={t.delete}
       edit={without(index)}
-      warns
     >
       <p>{t.deleteRuleHint}</p>
     </ChangeButton>

@@ -64,13 +64,6 @@ impl Plan<Delete, InstanceSpec> for Planner<'_> {
         let mut seen = BTreeSet::new();
         if let Some(instance) = instance {
             self.delete_unless_deleting(instance)?;
-            for destination in state.destinations_through(instance).into_iter().take(MAX_LISTED) {
-                self.warn(message!(
-                    "route.router-deleted",
-                    "the route to {destination} leads through {}, and will drop its packets; replace or remove it",
-                    urn.name()
-                ));
-            }
             // The new volumes of an unfinished rebuild or restore go with the instance.
             let unused: Vec<&Urn> =
                 instance.pending_volumes().filter(|volume| self.live(volume).is_none()).collect();

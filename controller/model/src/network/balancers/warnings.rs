@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use rempart_api::load_balancer::{Frontend, MemberState, MemberStatus, PortMode};
 use rempart_api::{Kind, Urn};
 
-use super::backends::{Backend, backends};
+use super::backends::{Backend, all_backends, backends};
 use super::members::Balancer;
 use crate::core::message::Message;
 use crate::core::state::State;
@@ -32,7 +32,7 @@ struct BalancerVersion<'a> {
 impl State {
     /// Returns the warnings about the writes or deletions of `written`, which have led from `before` to this state. They concern only
     /// load balancers that `actor` may read.
-    pub fn balancer_warnings<'a>(
+    pub(crate) fn balancer_warnings<'a>(
         &self,
         before: &State,
         written: impl Iterator<Item = &'a Urn>,
@@ -64,6 +64,9 @@ impl State {
                         .extend(backends(old.balancer.spec).filter_map(|backend| new.outage(old, backend)));
                     warnings.extend(
                         backends(new.balancer.spec).filter_map(|backend| new.new_route(old, backend)),
+                    );
+                    warnings.extend(
+                        all_backends(old.balancer.spec).filter_map(|backend| new.lost_route(backend)),
                     );
                 }
                 warnings.extend(new.closed_member(old.as_ref(), written.contains(&new.balancer.object.urn)));
@@ -132,6 +135,20 @@ impl<'a> BalancerVersion<'a> {
             return Some(warning);
         }
         self.untried(old, former, backend).filter(|_| uses_members && had_members)
+    }
+
+    /// Describes a route that a remaining port no longer has, for example because it has stopped speaking HTTP.
+    fn lost_route(&self, former: Backend<'_>) -> Option<Message> {
+        let (name, port, route) =
+            (self.balancer.object.urn.name(), former.frontend.port, former.route?.name());
+        let of_port =
+            Vec::from_iter(all_backends(self.balancer.spec).filter(|own| own.frontend.port == port));
+        (!of_port.is_empty() && of_port.iter().all(|own| own.name() != former.name())).then(|| {
+            message!(
+                "balancer.warning-route-removed",
+                "port {port} of load balancer {name} loses its route {route}"
+            )
+        })
     }
 
     /// Describes the risk of a new route, which takes its requests from members that have served them so far.

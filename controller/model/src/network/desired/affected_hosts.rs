@@ -46,7 +46,7 @@ impl State {
     }
 
     /// Returns the networks that an object belongs to or affects.
-    pub(in crate::network) fn networks_with(&self, object: &Object) -> BTreeSet<Urn> {
+    pub(crate) fn networks_with(&self, object: &Object) -> BTreeSet<Urn> {
         if let Some(network) = object.service_network() {
             return [network.clone()].into();
         }

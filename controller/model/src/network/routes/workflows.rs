@@ -85,7 +85,6 @@ impl Plan<EditRoutes, NetworkSpec> for Planner<'_> {
             return Ok(());
         }
         let added = routes[kept..].to_vec();
-        let was_open = self.state().reachable_public_nics(network);
         self.update(&table.urn, |put| put.spec = RouteTableSpec { routes }.into())?;
         for (route, problem) in
             added.iter().zip(self.state().route_problems(&*self.existing(&table.urn)?, &added))
@@ -97,12 +96,6 @@ impl Plan<EditRoutes, NetworkSpec> for Planner<'_> {
                     route.destination_cidr_block
                 ));
             }
-        }
-        if let Some(nics) = self.closed_since(network, &was_open) {
-            self.warn(message!(
-                "route.closes-public-ips",
-                "the public IPs of these NICs are no longer reachable from the whole internet: {nics}"
-            ));
         }
         Ok(())
     }

@@ -63,3 +63,24 @@ fn the_deletion_of_the_last_member_is_announced_to_readers_of_the_balancer() {
     );
     assert_eq!(world.state.balancer_warnings(&before, [instance("b")].iter(), "stranger"), [""; 0]);
 }
+
+#[test]
+fn lost_routes_addresses_rules_and_stopped_members_are_announced() {
+    let mut world = world();
+    let http = json!({"addPorts": [{"port": 80, "targetPort": 8080, "protocol": "http"}], "publicIp": true, "admit": true});
+    configure(&mut world, http).unwrap();
+    configure(&mut world, json!({"route": "/api", "addRoute": true, "addMembers": ["a"]})).unwrap();
+    let as_tcp =
+        world.plan(&balancer(), "configure", json!({"addPorts": [{"port": 80, "targetPort": 8080}]}));
+    assert!(as_tcp.unwrap().warnings.concat().contains("loses its route /api"));
+    let first = |kind| world.state.of_kind(kind).next().unwrap().urn.clone();
+    let (address, rule) = (first(Kind::PublicIp), first(Kind::SecurityGroupRule));
+    assert!(world.plan(&address, "move", json!({})).unwrap().warnings[0].contains("at the public address"));
+    let before = world.state.clone();
+    world.delete(&rule).unwrap();
+    world.stop(&instance("a")).unwrap();
+    let warnings =
+        world.state.service_warnings(&before, [&rule, &instance("a")].into_iter(), &world.actor).concat();
+    assert!(warnings.contains("do not admit load balancer web"), "{warnings}");
+    assert!(warnings.contains("port 80 (/api) of load balancer web stops serving"), "{warnings}");
+}
