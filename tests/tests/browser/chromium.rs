@@ -189,12 +189,12 @@ impl Browser {
         }
     }
 
-    /// Fills in the field with this label. In a select list, chooses the option that starts with `text`.
+    /// Fills in the field with this label. In a select list, chooses the option that is `text`, or else starts with it.
     pub(crate) async fn fill(&self, label: &str, text: &str) {
         let field = self.find("field", label).await;
         let script = "const [field, text] = arguments;
             if (field.type === 'radio' || field.type === 'checkbox') return field.click();
-            if (field.tagName === 'SELECT') field.value = [...field.options].find((one) => one.text.startsWith(text)).value;
+            if (field.tagName === 'SELECT') field.value = ([...field.options].find((one) => one.text === text) ?? [...field.options].find((one) => one.text.startsWith(text))).value;
             else Object.getOwnPropertyDescriptor(Object.getPrototypeOf(field), 'value').set.call(field, text);
             field.dispatchEvent(new Event(field.tagName === 'SELECT' ? 'change' : 'input', { bubbles: true }))";
         self.run(script, json!([field, text])).await.expect("it can be filled in");

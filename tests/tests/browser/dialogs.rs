@@ -18,6 +18,7 @@ async fn dialogs_lose_no_change_and_leave_nothing_behind() {
     form_writes_only_its_changes_and_shows_conflicts(&fixture).await;
     cancelled_upload_leaves_nothing(&fixture).await;
     deletion_warns_of_a_schedule_which_a_form_repairs(&fixture).await;
+    address_is_attached_to_a_balancer(&fixture).await;
     editor_asks_before_it_loses_text(&fixture).await;
     fixture.browser.go(&fixture.sign_in_link("operator").await).await;
     fixture.browser.sees("Status").await;
@@ -107,6 +108,25 @@ async fn deletion_warns_of_a_schedule_which_a_form_repairs(fixture: &Fixture) {
         schedule.expect("it is there").spec["blockStorageRefs"],
         json!([{ "resource": "block-storages/kept" }])
     );
+}
+
+async fn address_is_attached_to_a_balancer(fixture: &Fixture) {
+    let (browser, lab) = (&fixture.browser, &fixture.lab);
+    let pool = json!({ "spec": { "blocks": ["203.0.113.0/24"] } });
+    lab.operator.put(&Urn::global(Kind::AddressPool, "public"), &pool).await.expect("a pool");
+    let address = fixture.create(Kind::PublicIp, "w", "www", json!({ "spec": { "version": "IPv4" } })).await;
+    fixture.go("/t/acme/w/w/load-balancers").await;
+    browser.click("Create load balancer").await;
+    browser.fill("Name", "front").await;
+    fixture.confirm("Create").await;
+    fixture.go("/t/acme/w/w/addresses").await;
+    browser.click("Attach").await;
+    browser.fill("Type", "Load balancer").await;
+    browser.fill("Load balancer", "front").await;
+    fixture.confirm("Attach").await;
+    fixture
+        .status(&address, "to be attached", |status| status["attachedTo"].to_string().contains("front"))
+        .await;
 }
 
 async fn editor_asks_before_it_loses_text(fixture: &Fixture) {

@@ -143,7 +143,9 @@ pub(super) async fn nic_and_public_ip_are_rewired(fixture: &Fixture) {
     browser.sees("Create public IP").await;
     browser.click("Detach").await;
     browser.sees("The address remains reserved for you.").await;
-    fixture.confirm("Detach").await;
+    browser.click("Detach").await;
+    browser.sees("no longer reachable").await;
+    fixture.confirm("Continue anyway").await;
     assert!(spec(fixture, &nic).await["publicIpRefs"][0].is_null());
     browser.click("Attach").await;
     browser.fill("Instance", "db").await;
