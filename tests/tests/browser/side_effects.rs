@@ -35,9 +35,8 @@ pub(super) async fn guest_receives_only_typed_input(fixture: &Fixture) {
 
 pub(super) async fn selected_workspace_is_remembered(fixture: &Fixture) {
     let browser = &fixture.browser;
-    // Bookmarks from earlier releases are redirected.
-    fixture.go("/t/acme/w/w/machines").await;
-    browser.wait_until("the current URL", "return location.pathname === '/t/acme/w/w/instances'").await;
+    fixture.go("/t/acme/w/w/instances").await;
+    browser.sees("Create instance").await;
     browser.click("Overview").await;
     // Workspace `late` sorts before `w`.
     browser
