@@ -27,6 +27,8 @@ struct BalancerVersion<'a> {
     balancer: Balancer<'a>,
     nics: &'a [PlacedNic<'a>],
     members: Vec<MemberStatus>,
+    /// Its public addresses that the whole internet reaches.
+    reachable: BTreeSet<IpAddr>,
 }
 
 impl State {
@@ -88,7 +90,13 @@ impl State {
 
 impl<'a> BalancerVersion<'a> {
     fn new(state: &'a State, balancer: Balancer<'a>, nics: &'a [PlacedNic<'a>]) -> Self {
-        BalancerVersion { members: state.member_statuses(balancer.object), state, balancer, nics }
+        let mut reachable: BTreeSet<IpAddr> =
+            balancer.public_addresses.iter().map(|(public, _)| *public).collect();
+        if !reachable.is_empty() {
+            let open = state.reachable_public_nics(&balancer.network);
+            reachable.retain(|address| open.iter().any(|(_, public)| public == address));
+        }
+        BalancerVersion { members: state.member_statuses(balancer.object), state, balancer, nics, reachable }
     }
 
     /// Returns the NICs of a backend that get connections, or may turn out to.
@@ -192,14 +200,7 @@ impl<'a> BalancerVersion<'a> {
         let admits = |own: &Self, backend: Backend<'_>, client: IpAddr| {
             own.state.admits_client(&own.balancer, backend, own.nics, client)
         };
-        let is_public = |own: &Self, address: IpAddr| {
-            own.balancer.public_addresses.iter().any(|(public, _)| *public == address)
-                && own.state.has_inbound_route(&own.balancer)
-        };
-        let mut addresses = old.balancer.public_addresses.iter().map(|(public, _)| *public);
-        if let Some(address) =
-            addresses.find(|address| is_public(old, *address) && !is_public(self, *address))
-        {
+        if let Some(address) = old.reachable.difference(&self.reachable).next() {
             return Some(message!(
                 "balancer.warning-address-lost",
                 "port {port} of load balancer {name} stops serving at the public address {address}"

@@ -76,6 +76,9 @@ fn lost_routes_addresses_rules_and_stopped_members_are_announced() {
     let first = |kind| world.state.of_kind(kind).next().unwrap().urn.clone();
     let (address, rule) = (first(Kind::PublicIp), first(Kind::SecurityGroupRule));
     assert!(world.plan(&address, "move", json!({})).unwrap().warnings[0].contains("at the public address"));
+    let narrower = json!({"remove": ["0.0.0.0/0"], "add": [{"destination": "198.51.100.0/24", "via": "internet-gateways/default"}]});
+    let plan = world.plan(&network("default"), "edit-routes", narrower).unwrap();
+    assert!(plan.warnings.concat().contains("at the public address"));
     let before = world.state.clone();
     world.delete(&rule).unwrap();
     world.stop(&instance("a")).unwrap();
