@@ -3,6 +3,7 @@
 //! A port depends on instances, labels, NICs, security groups, routes and certificates, and many requests can change those. The
 //! warnings therefore compare two states, whichever request lies between them. `apply` never depends on them.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -27,7 +28,7 @@ struct BalancerVersion<'a> {
     balancer: Balancer<'a>,
     nics: &'a [PlacedNic<'a>],
     members: Vec<MemberStatus>,
-    /// Its public addresses that the whole internet reaches.
+    /// The public addresses that are reachable through a default route.
     reachable: BTreeSet<IpAddr>,
 }
 
@@ -53,14 +54,15 @@ impl State {
         let (mut warnings, mut caveats) = (Vec::new(), Vec::new());
         for network in &networks {
             let (old_nics, nics) = (before.members(network), self.members(network));
+            let (old_open, open) = (OnceCell::new(), OnceCell::new());
             let readable = self
                 .balancers_in(network)
                 .into_iter()
                 .filter(|own| self.is_allowed(actor, &own.object.urn, VerbSet::GET));
             for balancer in readable {
                 let old = before.by_uid(balancer.object.uid).and_then(|old| before.balancer(old));
-                let old = old.map(|old| BalancerVersion::new(before, old, &old_nics));
-                let new = BalancerVersion::new(self, balancer, &nics);
+                let old = old.map(|old| BalancerVersion::new(before, old, &old_nics, &old_open));
+                let new = BalancerVersion::new(self, balancer, &nics, &open);
                 if let Some(old) = &old {
                     warnings
                         .extend(backends(old.balancer.spec).filter_map(|backend| new.outage(old, backend)));
@@ -89,13 +91,18 @@ impl State {
 }
 
 impl<'a> BalancerVersion<'a> {
-    fn new(state: &'a State, balancer: Balancer<'a>, nics: &'a [PlacedNic<'a>]) -> Self {
-        let mut reachable: BTreeSet<IpAddr> =
-            balancer.public_addresses.iter().map(|(public, _)| *public).collect();
-        if !reachable.is_empty() {
-            let open = state.reachable_public_nics(&balancer.network);
-            reachable.retain(|address| open.iter().any(|(_, public)| public == address));
-        }
+    /// `open` caches the reachable addresses of the network, which all its balancers share.
+    fn new(
+        state: &'a State,
+        balancer: Balancer<'a>,
+        nics: &'a [PlacedNic<'a>],
+        open: &OnceCell<BTreeSet<IpAddr>>,
+    ) -> Self {
+        let find_open = || {
+            state.reachable_public_nics(&balancer.network).into_iter().map(|(_, address)| address).collect()
+        };
+        let public = balancer.public_addresses.iter().map(|(public, _)| *public);
+        let reachable = public.filter(|address| open.get_or_init(find_open).contains(address)).collect();
         BalancerVersion { members: state.member_statuses(balancer.object), state, balancer, nics, reachable }
     }
 
