@@ -1,7 +1,7 @@
 //! Tests load balancers in the web console: first in English, then in French on a phone. The members are stopped, so no guest boots.
 
+use rempart_api::Kind;
 use rempart_api::workflow::{Launch, Mode, Workflow};
-use rempart_api::{Kind, Urn};
 use rempart_tests::{Lab, instance};
 use serde_json::{Value, json};
 
@@ -22,8 +22,7 @@ async fn web_console_creates_changes_and_deletes_a_load_balancer() {
         let launch = Workflow::Launch(launch.into());
         fixture.lab.alice.workflow(&instance(name), &launch, &Mode::Run).await.expect("an instance");
     }
-    let pool = json!({ "spec": { "blocks": ["203.0.113.0/24"] } });
-    fixture.lab.operator.put(&Urn::global(Kind::AddressPool, "public"), &pool).await.expect("a pool");
+    fixture.create_address_pool().await;
     fixture.browser.go(&fixture.sign_in_link("alice").await).await;
 
     balancer_is_created(&fixture).await;

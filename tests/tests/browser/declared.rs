@@ -70,8 +70,7 @@ async fn create_gateway(fixture: &Fixture) {
     let launch: Launch = serde_json::from_value(launch).expect("a request");
     let launch = Workflow::Launch(launch.into());
     fixture.lab.alice.workflow(&instance("web"), &launch, &Mode::Run).await.expect("an instance");
-    let pool = json!({ "spec": { "blocks": ["203.0.113.0/24"] } });
-    fixture.lab.operator.put(&Urn::global(Kind::AddressPool, "public"), &pool).await.expect("a pool");
+    fixture.create_address_pool().await;
     browser.go(&fixture.sign_in_link("alice").await).await;
     browser
         .wait_until(

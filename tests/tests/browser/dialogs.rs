@@ -111,9 +111,8 @@ async fn deletion_warns_of_a_schedule_which_a_form_repairs(fixture: &Fixture) {
 }
 
 async fn address_is_attached_to_a_balancer(fixture: &Fixture) {
-    let (browser, lab) = (&fixture.browser, &fixture.lab);
-    let pool = json!({ "spec": { "blocks": ["203.0.113.0/24"] } });
-    lab.operator.put(&Urn::global(Kind::AddressPool, "public"), &pool).await.expect("a pool");
+    let browser = &fixture.browser;
+    fixture.create_address_pool().await;
     let address = fixture.create(Kind::PublicIp, "w", "www", json!({ "spec": { "version": "IPv4" } })).await;
     fixture.go("/t/acme/w/w/load-balancers").await;
     browser.click("Create load balancer").await;

@@ -46,8 +46,7 @@ pub(super) fn in_workspace(kind: Kind, name: &str) -> Urn {
 }
 
 async fn operator_sets_default_skus(fixture: &Fixture) {
-    let pool = json!({ "spec": { "blocks": ["203.0.113.0/24"] } });
-    fixture.lab.operator.put(&Urn::global(Kind::AddressPool, "public"), &pool).await.expect("a pool");
+    fixture.create_address_pool().await;
     fixture.go("/region/catalogue").await;
     for sku in ["seca.dxs", "seca.le5k", "seca.n5k"] {
         fixture.click_in_row(sku, "Set as default").await;

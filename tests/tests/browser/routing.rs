@@ -24,8 +24,7 @@ async fn web_console_manages_nat_gateways_and_routes() {
     let launch: Launch = serde_json::from_value(launch).expect("a request");
     let launch = Workflow::Launch(launch.into());
     fixture.lab.alice.workflow(&instance("vpn"), &launch, &Mode::Run).await.expect("an instance");
-    let pool = json!({ "spec": { "blocks": ["203.0.113.0/24"] } });
-    fixture.lab.operator.put(&Urn::global(Kind::AddressPool, "public"), &pool).await.expect("a pool");
+    fixture.create_address_pool().await;
     fixture.browser.go(&fixture.sign_in_link("alice").await).await;
 
     gateway_is_created(&fixture, &axe).await;

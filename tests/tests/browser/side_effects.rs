@@ -12,6 +12,11 @@ impl Fixture {
         self.lab.alice.put(&urn, &body).await.unwrap_or_else(|error| panic!("{urn}: {error}"));
         urn
     }
+
+    pub(super) async fn create_address_pool(&self) {
+        let pool = json!({ "spec": { "blocks": ["203.0.113.0/24"] } });
+        self.lab.operator.put(&Urn::global(Kind::AddressPool, "public"), &pool).await.expect("a pool");
+    }
 }
 
 /// Requires an open terminal of a running guest.

@@ -43,7 +43,7 @@ pub(super) async fn check(servers: &StockServers) {
     servers.run(MIGRATE);
     wait_until_online(servers, &format!("{NETWORK}.2")).await;
     // The table that guards the tunnels stays on a host without guests.
-    servers.on(1, "timeout 300 sh -c 'while nft list tables | grep -v encryption | grep rempart; do sleep 3; done'; ! grep 1 /proc/sys/net/ipv?/conf/*/forwarding");
+    servers.on(1, "timeout 300 sh -c 'while nft list tables | grep -v rempart-encryption | grep rempart; do sleep 3; done'; ! grep 1 /proc/sys/net/ipv?/conf/*/forwarding");
 
     outside.run(&format!("ip route add {PUBLIC} via {NETWORK}.2")).expect("a route");
     servers.on(2, &format!("echo 'routed-blocks = [\"{PUBLIC}/32\"]' >>/etc/rempart/agent.toml; systemctl restart rempart-agent"));
