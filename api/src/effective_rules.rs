@@ -49,6 +49,24 @@ pub struct EffectiveRule {
     pub peer_refs: Vec<Reference>,
     /// The shared rule that this one comes from; absent for the group's own rules.
     pub rule_ref: Option<Reference>,
+    /// The public IPv4 addresses among the peers; absent if there are none.
+    pub internet_ipv4: Option<Exposure>,
+    /// The same for IPv6.
+    pub internet_ipv6: Option<Exposure>,
+}
+
+/// The part of the internet that a rule matches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Exposure {
+    /// Every public address.
+    All,
+    /// Some public addresses.
+    Listed,
+    /// A value of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// The peers that a rule matches.

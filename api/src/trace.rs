@@ -16,20 +16,20 @@ use crate::network::Protocol;
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Connection {
-    /// An address, or the name of an instance or a load balancer in the same workspace.
+    /// An address, or the name of an instance or a load balancer in the same workspace. `0.0.0.0` and `::` mean any external address.
     #[schemars(length(min = 1, max = 128))]
     pub to: String,
     /// Protocol; defaults to `tcp`.
     pub protocol: Option<Protocol>,
     /// Destination port, for TCP and UDP. When absent, the trace passes if any port is open, and lists the ports.
     pub port: Option<u16>,
-    /// Reverses the direction: the external address `to` connects to this port of the instance. `0.0.0.0` and `::` mean any address.
+    /// Reverses the direction: the address `to` connects to this port of the instance.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub inbound: bool,
 }
 
 impl Connection {
-    /// Returns the instance and the query for tracing a connection between two endpoints. An address as `from` is external.
+    /// Returns the instance and the query for tracing a connection between two endpoints.
     pub fn between<'a>(
         from: &'a str,
         to: &'a str,
@@ -79,9 +79,17 @@ pub struct TraceStep {
     /// The id of `message`, for its translation.
     #[serde(rename = "messageId", skip_serializing_if = "Option::is_none", default)]
     pub message_id: Option<MessageId>,
+    /// In the last step of a trace for any external address: the CIDR blocks for which the connection passes, if it passes only for some.
+    #[serde(rename = "onlyFor", skip_serializing_if = "Vec::is_empty", default)]
+    pub only_for: Vec<String>,
 }
 
 impl Trace {
+    /// Returns whether the connection passes for some external addresses, but not for all.
+    pub fn is_restricted(&self) -> bool {
+        self.steps.last().is_some_and(|step| !step.only_for.is_empty())
+    }
+
     /// Returns whether nothing is known to block the connection, but it cannot be confirmed either.
     pub fn is_unknown(&self) -> bool {
         self.steps.last().is_some_and(TraceStep::is_unknown)

@@ -21,7 +21,8 @@ Examples: rempart net trace web-1 db-1 5432
           rempart net trace 0.0.0.0 web-1 443
 
 No packet is sent: the result follows from networks, routes, security groups and the reported state of
-instances and hosts. The exit code is 4 if the connection is blocked or the result is unknown.")]
+instances and hosts. The exit code is 4 if the connection is blocked, limited to some addresses,
+or the result is unknown.")]
     Trace(Trace),
     /// Show or change the rules for the internet access of all guests (operators)
     Policy(policy::Policy),
@@ -32,10 +33,10 @@ instances and hosts. The exit code is 4 if the connection is blocked or the resu
 /// Arguments of `net trace`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Trace {
-    /// Source instance or external address; 0.0.0.0 means any external address
+    /// Source: an instance or an address; 0.0.0.0 means any external address
     #[arg(value_parser = source)]
     from: String,
-    /// Destination: an instance in the same workspace, or an address
+    /// Destination: an instance or a load balancer in the same workspace, or an address
     to: String,
     /// Destination port; omit it to list the open ports
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
@@ -88,6 +89,7 @@ pub(crate) fn format_trace(trace: &Found) -> String {
             true => "passes  ",
             // Its message starts with the word.
             false if step.is_unknown() => "",
+            false if !step.only_for.is_empty() => "limited ",
             false => "ends    ",
         };
         format!("{mark}{}\n", step.message)

@@ -147,7 +147,7 @@ pub use network::desired::{
 };
 pub use network::policy::{CheckPeer, TunnelOrder, TunnelPeer, is_public};
 pub use network::provider_networks::desired::{DesiredBridging, Servers, StaticAddresses};
-pub use network::trace::{trace, trace_to_balancer, trace_to_public_address};
+pub use network::trace::{trace, trace_from_neighbour, trace_to_balancer, trace_to_public_address};
 pub use preview::{preview_drain, preview_migration};
 pub use standing::{Audience, limit_seconds, scaled, standing};
 pub use storage::backups::lineage::{GenerationRetention, base_of, inherited_verification, retention};

@@ -22,6 +22,9 @@ pub(super) fn standing(
 
 /// Traces a connection of an instance, or an inbound one to a public address or load balancer given instead of the instance name.
 pub(super) fn trace(state: &State, urn: &Urn, connection: &Connection) -> Result<Reply, ServiceError> {
+    if let Some(trace) = rempart_model::trace_from_neighbour(state, urn, connection) {
+        return Ok(Reply::Document(Json::of(&trace)?));
+    }
     let trace = match (state.get(urn), address_in_path(urn.name()).filter(|_| connection.inbound)) {
         (Some(instance), _) => rempart_model::trace(state, instance, connection),
         (None, Some(public)) => rempart_model::trace_to_public_address(state, urn, public, connection),

@@ -63,6 +63,20 @@ fn trace_verdict_matches_real_packets() {
     assert!(outcomes.iter().all(|count| count * 10 > outcomes.iter().sum()), "{outcomes:?}");
 }
 
+/// Traces a connection with the external host, and asserts that the trace for any address predicts the same for it.
+fn with_world(world: IpAddr, trace: impl Fn(String) -> Trace) -> Trace {
+    let own = trace(world.to_string());
+    let any = trace(if world.is_ipv4() { "0.0.0.0" } else { "::" }.to_owned());
+    let includes_world = |block: &str| block.parse::<ipnet::IpNet>().unwrap().contains(&world);
+    let is_exception = any.steps.iter().any(|step| {
+        let listed = step.message.split_once("trace them separately: ");
+        listed.is_some_and(|(_, blocks)| blocks.split(", ").any(includes_world))
+    });
+    let is_listed = any.steps.last().unwrap().only_for.iter().any(|block| includes_world(block));
+    assert!(is_exception || own.passes == (any.passes || is_listed), "{own:#?} {any:#?}");
+    own
+}
+
 /// A connection and its prediction.
 struct Case {
     probe: Probe,
@@ -90,6 +104,7 @@ impl Scenario {
         }
         for group in GROUPS {
             cloud.put(in_workspace(Kind::SecurityGroup, group), json!({})).unwrap();
+            cloud.put(in_workspace(Kind::SecurityGroupRule, group), json!({"direction": "egress"})).unwrap();
         }
         for (network, name, block, subnet) in SUBNETS {
             let cidr = json!({"ipv4": format!("10.{block}.0.0/16"), "ipv6": format!("fd1{block}::/48")});
@@ -178,31 +193,60 @@ impl Scenario {
         self.cloud.put(in_network(Kind::RouteTable, network, table), json!({"routes": routes})).unwrap();
     }
 
-    fn set_rules(&mut self, group: &str) {
+    /// Draws a rule from every kind that the API accepts.
+    fn rule(&mut self, direction: &str) -> Value {
         let peers = [
             "10.0.1.0/30",
+            "10.0.1.2",
             "fd10::/48",
             "203.0.113.0/29",
+            "203.0.113.1",
+            "198.51.100.0/24",
+            "0.0.0.0/1",
+            "128.0.0.0/1",
+            "2001:db8::/125",
             "security-groups/g0",
             "instances/vm1",
             "internet-gateways/both",
         ];
-        let rules = ["ingress", "ingress", "ingress", "egress", "egress", "egress"].map(|direction| {
-            let mut rule = json!({"direction": direction});
-            let fields = [
-                ("protocol", json!(self.pick(&["tcp", "udp", "tcp+udp"]))),
-                ("version", json!(self.pick(&["IPv4", "IPv6"]))),
-                ("ports", json!({"from": self.pick(&PORTS)})),
-                ("sourceRef", json!([self.pick(&peers)])),
-            ];
-            for (field, value) in fields {
-                if self.rng.random_bool(0.4) {
-                    rule[field] = value;
-                }
+        let ports = [
+            json!({"from": PORTS[0]}),
+            json!({"to": PORTS[1]}),
+            json!({"from": 1, "to": PORTS[0]}),
+            json!({"from": PORTS[1], "to": 65535}),
+            json!({"list": [22, PORTS[1]]}),
+            json!({"from": 22, "list": PORTS}),
+        ];
+        let count = self.pick(&[0, 1, 1, 1, 2, 2, 3, 3]);
+        let mut fields = vec![
+            ("version", json!(self.pick(&["IPv4", "IPv6"]))),
+            ("sourceRef", json!(peers.sample(&mut self.rng, count).collect::<Vec<_>>())),
+        ];
+        if self.rng.random_bool(0.2) {
+            fields.push(("protocol", json!("icmp")));
+            fields.push(("icmp", json!({"type": self.pick(&[0, 3, 5, 8, 8]), "code": 0})));
+        } else {
+            fields.push(("protocol", json!(self.pick(&["tcp", "udp", "tcp+udp"]))));
+            fields.push(("ports", self.pick(&ports)));
+        }
+        let mut rule = json!({"direction": direction});
+        for (field, value) in fields {
+            if self.rng.random_bool(0.45) {
+                rule[field] = value;
             }
-            rule
-        });
-        self.cloud.put(in_workspace(Kind::SecurityGroup, group), json!({"rules": rules})).unwrap();
+        }
+        rule
+    }
+
+    /// Replaces the rules of a group, and the shared rule of its name, which other groups may use too.
+    fn set_rules(&mut self, group: &str) {
+        let direction = self.pick(&["ingress", "egress"]);
+        let shared = self.rule(direction);
+        self.cloud.put(in_workspace(Kind::SecurityGroupRule, group), shared).unwrap();
+        let rules = ["ingress", "ingress", "ingress", "egress", "egress", "egress"].map(|way| self.rule(way));
+        let references = self.pick(&[&GROUPS[..0], &GROUPS[..1], &GROUPS[1..]]);
+        let spec = json!({"rules": rules, "ruleRefs": references});
+        self.cloud.put(in_workspace(Kind::SecurityGroup, group), spec).unwrap();
     }
 
     fn move_public_ip(&mut self) {
@@ -254,9 +298,14 @@ impl Scenario {
                 _ => {}
             }
         }
-        let (protocol, port) = (self.pick(&[Protocol::Tcp, Protocol::Udp]), self.pick(&PORTS));
-        let connection =
-            |to: String, inbound| Connection { to, protocol: Some(protocol), port: Some(port), inbound };
+        let (protocol, port) =
+            (self.pick(&[Protocol::Tcp, Protocol::Udp, Protocol::Icmp]), self.pick(&PORTS));
+        let connection = |to: String, inbound| Connection {
+            to,
+            protocol: Some(protocol),
+            port: Some(port).filter(|_| protocol != Protocol::Icmp),
+            inbound,
+        };
         let (from, peer) = (self.pick(&INSTANCES), self.pick(&INSTANCES));
         let instance = in_workspace(Kind::Instance, from);
         let (private, public, world): (IpAddr, _, _) =
@@ -267,23 +316,27 @@ impl Scenario {
         };
         let (from, to, target, trace) = match kind {
             0 => {
-                let source = WORLD[usize::from(public.is_ipv6())].to_string();
-                let trace = rempart_model::trace_to_public_address(
-                    state,
-                    &instance,
-                    public,
-                    &connection(source, true),
-                );
-                (None, public, None, trace.unwrap())
+                let inbound = |source: String| {
+                    rempart_model::trace_to_public_address(
+                        state,
+                        &instance,
+                        public,
+                        &connection(source, true),
+                    )
+                    .unwrap()
+                };
+                (None, public, None, with_world(WORLD[usize::from(public.is_ipv6())], inbound))
             }
             1 | 2 => {
                 let trace = trace(peer.to_owned());
                 let to =
                     trace.steps[0].message.split_once(" sends from ")?.1.rsplit(' ').next()?.parse().unwrap();
-                (Some(from), to, Some(peer), trace)
+                // An echo reply does not say who sent it.
+                (Some(from), to, Some(peer).filter(|_| protocol != Protocol::Icmp), trace)
             }
+            3 => (Some(from), world, None, with_world(world, trace)),
             _ => {
-                let to = [private, public, world][kind - 3];
+                let to = [private, public][kind - 4];
                 (Some(from), to, None, trace(to.to_string()))
             }
         };

@@ -82,6 +82,25 @@ impl CidrBlock {
         sizes.map(move |size| CidrBlock { first: number & !size.host_bits(), ..size })
     }
 
+    /// Returns the block of all addresses of the same IP version as `address`.
+    pub(crate) fn everything_like(address: IpAddr) -> CidrBlock {
+        CidrBlock::new(number_of(address).0, 0, 0)
+    }
+
+    /// Returns the first address of this block that is in none of `others`.
+    pub(crate) fn first_outside<'a>(&self, others: impl IntoIterator<Item = &'a CidrBlock>) -> Option<u128> {
+        let mut overlapping: Vec<_> = others.into_iter().filter(|other| self.overlaps(other)).collect();
+        overlapping.sort_unstable();
+        let mut next = self.first;
+        for other in overlapping {
+            if other.first > next {
+                break;
+            }
+            next = next.max(other.last().checked_add(1)?);
+        }
+        (next <= self.last()).then_some(next)
+    }
+
     fn host_bits(&self) -> u128 {
         1u128.checked_shl(bits(self.version) - self.length).map_or(u128::MAX, |size| size - 1)
     }

@@ -11,10 +11,13 @@ mod tunnels;
 
 use std::net::IpAddr;
 
+use rempart_api::effective_rules::Exposure;
 use rempart_api::fleet_network::{NetworkPolicy, SMTP, SMTP_ALLOWED};
+use rempart_api::network::IpVersion;
 use rempart_api::{Kind, Urn};
 
 use super::rules::{NOT_ROUTED, PRIVATE, UNIQUE_LOCAL};
+use crate::core::cidr_block::CidrBlock;
 use crate::core::command::network::{HostUplink, ServerAddresses};
 use crate::core::object::Object;
 use crate::core::state::State;
@@ -25,6 +28,31 @@ pub use tunnels::{TunnelOrder, TunnelPeer};
 pub fn is_public(address: IpAddr) -> bool {
     let mut closed = PRIVATE.iter().chain([&UNIQUE_LOCAL]).chain(&NOT_ROUTED);
     !address.is_loopback() && !closed.any(|block| block.contains_address(address))
+}
+
+/// The blocks in which no other computer has an address: unspecified, loopback, multicast and reserved addresses.
+pub(super) const NOT_UNICAST: [CidrBlock; 5] = [
+    CidrBlock::new(IpVersion::V4, 0, 8),
+    CidrBlock::new(IpVersion::V4, 127 << 24, 8),
+    CidrBlock::new(IpVersion::V4, 224 << 24, 3),
+    CidrBlock::new(IpVersion::V6, 0, 8),
+    CidrBlock::new(IpVersion::V6, 0xff << 120, 8),
+];
+
+/// Returns the blocks in which no computer on the internet has an address.
+pub(super) fn non_public_blocks() -> impl Iterator<Item = CidrBlock> {
+    PRIVATE.into_iter().chain([UNIQUE_LOCAL]).chain(NOT_ROUTED).chain(NOT_UNICAST)
+}
+
+/// Returns how much of the internet's addresses of one IP version `blocks` include; `None` if they include none.
+pub(super) fn exposure(blocks: &[CidrBlock], version: IpVersion) -> Option<Exposure> {
+    let non_public: Vec<_> = non_public_blocks().collect();
+    if CidrBlock::new(version, 0, 0).first_outside(blocks.iter().chain(&non_public)).is_none() {
+        return Some(Exposure::All);
+    }
+    let is_listed =
+        |block: &CidrBlock| block.version == version && block.first_outside(&non_public).is_some();
+    blocks.iter().any(is_listed).then_some(Exposure::Listed)
 }
 
 pub(crate) fn is_smtp_allowed(tenant: &Object) -> bool {

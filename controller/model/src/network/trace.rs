@@ -4,12 +4,14 @@
 //! `agent/net/tests/packets/trace.rs` compares it with real packets.
 
 pub(crate) mod admission;
+mod any_peer;
 mod balancer;
 mod bridged;
 mod external;
 mod filter;
 mod internet;
 mod liveness;
+mod local_source;
 mod routers;
 
 use std::net::IpAddr;
@@ -27,8 +29,10 @@ use crate::core::message::Message;
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::Refusal;
 use crate::core::state::State;
+use any_peer::PeerBlocks;
 pub use balancer::trace_to_balancer;
 use filter::Traffic;
+pub use local_source::trace_from_neighbour;
 
 /// Traces a connection from `instance`, or to it if the connection is inbound.
 ///
@@ -41,7 +45,9 @@ pub fn trace(state: &State, instance: &Object, connection: &Connection) -> Resul
         return Ok(trace_inbound(state, instance, connection, address.map_err(refuse)?));
     }
     if let Ok(address) = address {
-        return Ok(Tracer::follow(state, connection, |path| path.send(instance, address, None)));
+        return Ok(Tracer::follow_peer(state, connection, address, None, |path, to| {
+            path.send(instance, to, None)
+        }));
     }
     let name = to
         .strip_suffix(".internal")
@@ -93,7 +99,18 @@ pub fn trace_to_public_address(
             "{public} is not a public IP of this workspace; specify an instance instead"
         )));
     };
-    Ok(Tracer::follow(state, connection, |path| path.enter(resource, public, source)))
+    Ok(trace_entry(state, connection, resource, [source, public]))
+}
+
+fn trace_entry(
+    state: &State,
+    connection: &Connection,
+    resource: &Object,
+    [source, public]: [IpAddr; 2],
+) -> Trace {
+    Tracer::follow_peer(state, connection, source, Some(public), |path, source| {
+        path.enter(resource, public, source)
+    })
 }
 
 /// Traces an inbound connection to a public address of `instance` that admits it, or else to the first. A private source may be behind
@@ -103,10 +120,10 @@ fn trace_inbound(state: &State, instance: &Object, connection: &Connection, sour
     let resources = nics.flat_map(|nic| state.targets(nic, Kind::PublicIp)).filter_map(|urn| state.get(&urn));
     let traces = resources.filter_map(|resource| {
         let public = address(resource).filter(|public| public.is_ipv4() == source.is_ipv4())?;
-        Some(Tracer::follow(state, connection, |path| path.enter(resource, public, source)))
+        Some(trace_entry(state, connection, resource, [source, public]))
     });
     let traces = traces.chain(bridged::trace_inbound(state, instance, connection, source));
-    let direct = traces.min_by_key(|trace| (!trace.passes, !trace.is_unknown()));
+    let direct = traces.min_by_key(|trace| (!trace.passes, !trace.is_restricted(), !trace.is_unknown()));
     let prefers_route = direct.is_none() || !(source.is_unspecified() || is_public(source));
     prefers_route
         .then(|| routers::trace_from_behind(state, instance, connection, source))
@@ -144,6 +161,7 @@ fn blocked(resource: Option<&Urn>, message: Message) -> TraceStep {
         reference: resource.map(Urn::to_string),
         message: message.to_string(),
         message_id: message.id(),
+        only_for: Vec::new(),
     }
 }
 
@@ -157,16 +175,21 @@ struct Tracer<'a> {
     steps: Vec<TraceStep>,
     /// Obstacles inside the guests at its ends. They are reported last, so that a stopped instance's rules can still be traced.
     obstacles: Vec<TraceStep>,
+    /// Collects the blocks that rules and routes distinguish, if the trace is one of those for any external address.
+    peers: Option<PeerBlocks>,
 }
 
 impl<'a> Tracer<'a> {
+    fn new(state: &'a State, traffic: Traffic) -> Tracer<'a> {
+        Tracer { state, traffic, steps: Vec::new(), obstacles: Vec::new(), peers: None }
+    }
+
     fn follow(
         state: &'a State,
         connection: &Connection,
         walk: impl FnOnce(&mut Tracer<'a>) -> TraceResult,
     ) -> Trace {
-        let mut path =
-            Tracer { state, traffic: Traffic::of(connection), steps: Vec::new(), obstacles: Vec::new() };
+        let mut path = Tracer::new(state, Traffic::of(connection));
         let end = walk(&mut path).err();
         let end = end.or_else(|| path.obstacles.into_iter().min_by_key(TraceStep::is_unknown));
         Trace { passes: end.is_none(), steps: path.steps.into_iter().chain(end).collect() }
@@ -266,6 +289,7 @@ impl<'a> Tracer<'a> {
             return self.send_bridged(provider, (own, nic), &members, [source, to]);
         }
         self.pass(Some(&own.nic.urn), message!("trace.source-address", "{name} sends from {source} to {to}"));
+        self.note_routes(&nic.network);
         self.filter(own, &members, Direction::Egress, to)?;
 
         if let Some(balancer) =

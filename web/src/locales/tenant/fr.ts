@@ -300,6 +300,10 @@ export const tenant: typeof en = {
   diagramTooLarge:
     "Cet espace de travail est trop volumineux pour être représenté. Vous pouvez vérifier les connexions une par une :",
   checkConnection: "Vérifier",
+  checkAnyConnection: "Vérifier une autre connexion",
+  traceSource: "Source",
+  traceDestination: "Destination",
+  allowedForListed: "autorisé pour certaines adresses",
   from: "Source",
   to: "Destination",
   allowed: "autorisé",

@@ -51,7 +51,7 @@ export function HowToConnect({ view, exposed, isLoading }: Props) {
   const isWindows = bootsWindows(view);
   const offersSsh = !isWindows && hasNic && (hasKey || !hasPassword);
   const ports = exposed.flatMap((item) =>
-    openRules(item).map((rule) => trafficOf(rule) + (exposure(rule, item.address) === "some" ? ` (${t.listedOnly})` : "")),
+    openRules(item).map((rule) => trafficOf(rule) + (exposure(rule, item.address) === "listed" ? ` (${t.listedOnly})` : "")),
   );
   const groupsPage = `/t/${metadata.tenant}/w/${metadata.workspace}/groups`;
   return (

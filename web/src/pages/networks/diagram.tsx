@@ -57,7 +57,7 @@ export function Diagram({ map, from, traces, onFrom }: Props) {
   const source = map.nodes.find((node) => node.name === from);
   const line = (name: string, path: string) => {
     const trace = traces.get(name);
-    return trace && <path key={name} class={`edge ${trace.passes ? "good" : "bad"}`} d={path} />;
+    return trace && <path key={name} class={`edge ${trace.passes || trace.steps.at(-1)?.onlyFor ? "good" : "bad"}`} d={path} />;
   };
   return (
     <div class="scroll" tabIndex={0}>

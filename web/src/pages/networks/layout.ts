@@ -44,10 +44,10 @@ const [GAP, HEAD, LINE, TOP] = [16, 30, 15, 70];
 function openTraffic(groups: readonly (SecurityGroup | undefined)[], addresses: readonly string[]): string {
   if (groups.some((group) => !group?.status?.effectiveRules)) return t.rulesUnknown;
   const rules = groups.flatMap((group) => group?.status?.effectiveRules ?? []);
-  const exposed = (level: "all" | "some") =>
+  const exposed = (level: "all" | "listed") =>
     rules.filter((rule) => addresses.some((address) => exposure(rule, address) === level)).map(trafficOf);
   const open = exposed("all");
-  const restricted = exposed("some").filter((traffic) => !open.includes(traffic));
+  const restricted = exposed("listed").filter((traffic) => !open.includes(traffic));
   return [...new Set([...open, ...restricted.map(t.restricted)])].join(", ");
 }
 

@@ -6,6 +6,7 @@ import { t } from "../../locales/tenant";
 
 export function Outcome({ step }: { step: TraceStep }) {
   if (step.passes) return <Badge tone="good">{t.allowed}</Badge>;
+  if (step.onlyFor) return <Badge tone="good">{t.allowedForListed}</Badge>;
   if (step.message.startsWith("unknown: ")) return <Badge tone="busy">{t.outcomeUnknown}</Badge>;
   return <Badge tone="bad">{t.blocked}</Badge>;
 }

@@ -17,7 +17,7 @@ import { NumberField, Select } from "../../components/field";
 import { Listing, ResourceTable, Table, type Column } from "../../components/listing";
 import { PageLink } from "../../components/page-link";
 import type { Params } from "../../components/router";
-import { Heading } from "../../components/section";
+import { Heading, Section } from "../../components/section";
 import { kindTitle } from "../../locales/kinds";
 import { ApiMessage } from "../../messages";
 import { t } from "../../locales/tenant";
@@ -30,8 +30,6 @@ import { TraceForm } from "./trace-form";
 
 /** The maximum number of destination instances traced at once. */
 const MAX_TRACED = 40;
-/** A documentation address (RFC 5737) that represents any external destination. */
-const EXTERNAL_ADDRESS = "192.0.2.1";
 
 /** The key of the trace from the internet to the selected instance. It is not a valid instance name. */
 const INBOUND = "from the internet";
@@ -128,7 +126,7 @@ function NetworkDiagramView({ scope }: { scope: Scope }) {
   const connections = new Map<string, Connection>();
   if (names.includes(from) && (protocol === "icmp" || port)) {
     connections.set(INBOUND, { from: ANY_ADDRESS, to: from, protocol, port });
-    connections.set(INTERNET, { from, to: EXTERNAL_ADDRESS, protocol, port });
+    connections.set(INTERNET, { from, to: ANY_ADDRESS, protocol, port });
     for (const to of others) connections.set(to, { from, to, protocol, port });
   }
   const { traces, failure } = useTraces(
@@ -175,6 +173,9 @@ function NetworkDiagramView({ scope }: { scope: Scope }) {
           )}
           {rows.length > 0 && isBridged && <p class="note">{t.siteNetworkNote}</p>}
           {connections.size > 0 && <Commands snippets={traceSnippets(scope, [...connections.values()].slice(0, 3))} />}
+          <Section title={t.checkAnyConnection}>
+            <TraceForm scope={scope} />
+          </Section>
           <Heading title={kindTitle("network")} action={<NewNetwork scope={scope} />} />
           <ResourceTable caption={kindTitle("network")} rows={networks} columns={columns()} />
         </>

@@ -30,15 +30,9 @@ function peersOf({ peers, peerBlocks = [], peerRefs = [] }: EffectiveRule): stri
   return [...peerBlocks, ...peerRefs.map(({ resource }) => t.peerKinds[collectionOf(resource)](nameOf(resource)))].join(", ");
 }
 
-/** Returns which external addresses an inbound rule admits to a public address: all, only listed blocks, or none. */
-export function exposure(rule: EffectiveRule, address: string): "all" | "some" | undefined {
-  const isIpv6 = address.includes(":");
-  if (rule.direction !== "ingress" || rule.version === (isIpv6 ? "IPv4" : "IPv6")) return undefined;
-  const blocks = (rule.peerBlocks ?? []).filter((block) => block.includes(":") === isIpv6);
-  const hasGateway = rule.peerRefs?.some(({ resource }) => collectionOf(resource) === "internet-gateways");
-  if (rule.peers === "anybody" || hasGateway || blocks.some((block) => block.endsWith("/0"))) return "all";
-  return blocks.length ? "some" : undefined;
-}
+/** Returns the part of the internet that an inbound rule admits to a public address, if any. */
+export const exposure = (rule: EffectiveRule, address: string) =>
+  rule.direction !== "ingress" ? undefined : address.includes(":") ? rule.internetIpv6 : rule.internetIpv4;
 
 interface Props {
   groups: readonly SecurityGroup[];

@@ -23,13 +23,13 @@ export function TraceForm({ scope }: { scope: Scope }) {
   const submit = (event: Event) => {
     event.preventDefault();
     setTrace(undefined);
-    void run(async () => setTrace(await get<Trace>(tracePath(scope, { from, to, protocol, port }))));
+    void run(async () => setTrace(await get<Trace>(tracePath(scope, { from: from.trim(), to: to.trim(), protocol, port }))));
   };
   return (
-    <form onSubmit={submit}>
+    <form onSubmit={submit} onInput={() => setTrace(undefined)}>
       <div class="row tools">
-        <TextField label={t.from} required value={from} onValue={setFrom} placeholder="web-1, 0.0.0.0" />
-        <TextField label={t.to} required value={to} onValue={setTo} placeholder="db-1, 192.0.2.7" />
+        <TextField label={t.traceSource} required value={from} onValue={setFrom} placeholder="web-1, 203.0.113.7" />
+        <TextField label={t.traceDestination} required value={to} onValue={setTo} placeholder="db-1, 192.0.2.7" />
         <Select label={t.protocol} value={protocol} onValue={setProtocol} options={["tcp", "udp", "icmp"]} />
         {protocol !== "icmp" && <NumberField label={t.port} max={65535} value={port} onValue={setPort} />}
         <Button type="submit" kind="main" busy={busy}>

@@ -1,4 +1,4 @@
-// Builds trace requests for a connection from an instance, or from an external address to an instance.
+// Builds trace requests for a connection between instances, load balancers and addresses.
 
 import { collection, explainPath, type Scope } from "../../api/path";
 import { cliIn, type Snippets } from "../../components/commands";
@@ -10,17 +10,26 @@ export interface Connection {
   port: string;
 }
 
-/** The source address that represents any client on the internet. */
+/** The address that represents any external peer. */
 export const ANY_ADDRESS = "0.0.0.0";
 
+/** Returns the name that stands for an instance or an address in a path. Names have no colons. */
+function nameInPath(target: string): string {
+  if (!target.includes(":")) return encodeURIComponent(target);
+  const [head = [], tail = []] = target.split("::").map((part) => part.split(":").filter(Boolean));
+  const zeros = Array<string>(Math.max(0, 8 - head.length - tail.length)).fill("0");
+  return encodeURIComponent([...head, ...zeros, ...tail].join("-").toLowerCase());
+}
+
 export function tracePath(scope: Scope, { from, to, protocol, port }: Connection): string {
-  const inbound = /^\d+(\.\d+){3}$|:/.test(from);
+  // A CIDR block counts as an address, so that the server says what is wrong with it.
+  const inbound = /^[\d.]+(\/|\.\d+$)|:/.test(from);
   const query = new URLSearchParams({
     ...(inbound ? { to: from, inbound: "true" } : { to }),
     protocol,
-    ...(protocol !== "icmp" && { port }),
+    ...(protocol !== "icmp" && port && { port }),
   });
-  return `${explainPath(`${collection("instances", scope)}/${inbound ? to : from}`)}?${query}`;
+  return `${explainPath(`${collection("instances", scope)}/${nameInPath(inbound ? to : from)}`)}?${query}`;
 }
 
 export const traceSnippets = (scope: Scope, all: readonly Connection[]): Snippets => ({

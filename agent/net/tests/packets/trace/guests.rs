@@ -171,11 +171,20 @@ impl Guests<'_> {
         let from = probe.from.map_or(&self.world, |name| &self.running[name]);
         let to = SocketAddr::new(probe.to, probe.port);
         let kind = if probe.protocol == Protocol::Tcp { Type::STREAM } else { Type::DGRAM };
-        let socket = inside(&from.namespace, || Socket::new(Domain::for_address(to), kind, None).unwrap());
+        // The kernel completes an echo request, and returns only its own reply to the socket.
+        let (protocol, request) = match (probe.protocol, probe.to) {
+            (Protocol::Icmp, IpAddr::V4(_)) => (Some(socket2::Protocol::ICMPV4), [8, 0, 0, 0, 0, 0, 0, 0]),
+            (Protocol::Icmp, IpAddr::V6(_)) => (Some(socket2::Protocol::ICMPV6), [128, 0, 0, 0, 0, 0, 0, 0]),
+            _ => (None, [0; 8]),
+        };
+        let socket = inside(&from.namespace, || {
+            std::fs::write("/proc/sys/net/ipv4/ping_group_range", "0 0").unwrap();
+            Socket::new(Domain::for_address(to), kind, protocol).unwrap()
+        });
         socket.set_nonblocking(true).unwrap();
         // TCP reports that it is in progress, and either protocol that the guest has no route.
         if socket.connect(&to.into()).is_ok() && kind == Type::DGRAM {
-            let _ = socket.send(b"?");
+            let _ = socket.send(&request);
         }
         socket
     }

@@ -1,3 +1,4 @@
+mod any_peer;
 mod policy;
 
 use std::collections::BTreeSet;
@@ -174,7 +175,7 @@ fn trace_ends_at_the_deciding_rule_or_route() {
     let public = world.get(&public).detail.clone();
     let Detail::PublicIp(public) = public else { panic!("{public:?}") };
     let around = public.address.to_string();
-    assert_blocked(run_trace(&world, "two", &around, 80), "allows this traffic to one");
+    assert_blocked(run_trace(&world, "two", &around, 80), "and the sender has no public IP");
     let open = json!({"rules": [{"direction": "ingress", "ports": {"from": 80}}, {"direction": "egress"}]});
     world.updated(&in_workspace(Kind::SecurityGroup, "web"), open);
     assert!(run_trace(&world, "two", &around, 80).0);

@@ -40,7 +40,7 @@ impl Balancer<'_> {
 impl State {
     fn tracer(&self, backend: Backend<'_>, port: u16) -> Tracer<'_> {
         let traffic = Traffic::to_port(protocol_numbers(backend.frontend.protocol)[0], port);
-        Tracer { state: self, traffic, steps: Vec::new(), obstacles: Vec::new() }
+        Tracer::new(self, traffic)
     }
 
     /// Returns whether a balancer's groups admit `client` to a port. Without a proxy, those of the first member must admit it too.

@@ -36,22 +36,24 @@ pub fn trace_to_balancer(state: &State, object: &Object, connection: &Connection
     let route = routers
         .lookup(nic, source)
         .filter(|_| public.is_none() || !(source.is_unspecified() || is_public(source)));
-    Ok(Tracer::follow(state, connection, |path| match (route, balancer.address_like(source), public) {
-        (Some((destination, NextHop::Instance(router))), Some(address), _) => {
-            path.pass_router(destination, router, address);
-            path.filter(router, &nics, Direction::Egress, address)?;
-            path.balance(&balancer, None, &nics, [source, address])
+    Ok(Tracer::follow_peer(state, connection, source, public, |path, source| {
+        match (&route, balancer.address_like(source), public) {
+            (Some((destination, NextHop::Instance(router))), Some(address), _) => {
+                path.pass_router(*destination, router, address);
+                path.filter(router, &nics, Direction::Egress, address)?;
+                path.balance(&balancer, None, &nics, [source, address])
+            }
+            (_, _, Some(public)) => path.enter_balancer(&balancer, nic, &nics, [source, public]),
+            _ => Err(blocked(
+                Some(&object.urn),
+                message!(
+                    "trace.no-public-address",
+                    "{} has no public {} address",
+                    object.urn.name(),
+                    number_of(source).0
+                ),
+            )),
         }
-        (_, _, Some(public)) => path.enter_balancer(&balancer, nic, &nics, [source, public]),
-        _ => Err(blocked(
-            Some(&object.urn),
-            message!(
-                "trace.no-public-address",
-                "{} has no public {} address",
-                object.urn.name(),
-                number_of(source).0
-            ),
-        )),
     }))
 }
 

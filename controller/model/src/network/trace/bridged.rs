@@ -23,7 +23,7 @@ pub(super) fn trace_inbound(
     let routes = GuestRoutes::of(state, instance);
     let trace = |nic: &GuestNic<'_>| {
         let (provider, to, members) = (nic.provider?, nic.source_for(source)?, state.members(&nic.network));
-        Some(Tracer::follow(state, connection, |path| {
+        Some(Tracer::follow_peer(state, connection, source, Some(to), |path, peer| {
             let name = instance.urn.name();
             let unplaced = || {
                 blocked(
@@ -36,7 +36,7 @@ pub(super) fn trace_inbound(
                 return Err(no_gateway(nic, source));
             }
             path.cross_site(provider, &[own])?;
-            path.arrive(own, &members, source, to)
+            path.arrive(own, &members, peer, to)
         }))
     };
     routes.nics().iter().filter_map(trace).collect()

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use rempart_api::Urn;
+use rempart_api::effective_rules::Exposure;
 use rempart_api::network::{Direction, Protocol};
 use rempart_api::trace::Connection;
 
@@ -11,6 +12,7 @@ use super::{TraceResult, Tracer, blocked};
 use crate::core::cidr_block::{CidrBlock, number_of};
 use crate::core::message::Message;
 use crate::network::desired::{DesiredGroup, DesiredRule, Peers, PlacedNic, network_of};
+use crate::network::policy::exposure;
 
 const ICMP: u32 = 1;
 const TCP: u32 = 6;
@@ -71,12 +73,20 @@ impl Traffic {
         Some(format_ranges(&self.ports))
     }
 
-    /// Returns whether a rule is for this protocol. A trace of ICMP is about ping.
-    fn matches(&self, rule: &DesiredRule) -> bool {
+    /// Returns the traced ports that a rule matches, if it is for this protocol and the IP version of `peer`. A trace of ICMP is about ping.
+    fn ports_matching(&self, rule: &DesiredRule, peer: IpAddr) -> Vec<PortRange> {
         // Ports without a protocol mean TCP and UDP.
         let implied = rule.protocols.is_empty() && (rule.ports.is_empty() || self.protocol != ICMP);
-        (implied || rule.protocols.contains(&self.protocol))
+        let matches = (implied || rule.protocols.contains(&self.protocol))
             && rule.icmp.is_none_or(|message| message == (8, 0))
+            && rule.version.is_none_or(|version| version == number_of(peer).0);
+        if !matches {
+            Vec::new()
+        } else if rule.ports.is_empty() {
+            self.ports.clone()
+        } else {
+            intersection(&self.ports, &merged(rule.ports.clone()))
+        }
     }
 }
 
@@ -128,15 +138,27 @@ impl Tracer<'_> {
         let balancers = self.state.balancers_in(network);
         let groups = self.state.groups(own.iter().collect(), members, &balancers, &self.blocks(network));
         let (mut allowing, mut open) = (Vec::new(), Vec::new());
+        // An unspecified peer is the unknown address of a host that translates the connection.
+        let mut may_admit_host = false;
         for urn in own {
             let uid = self.state.get(urn).map(|group| group.uid);
             let rules = groups.iter().filter(|group| Some(group.uid) == uid).flat_map(|group| &group.rules);
-            let rules = rules.filter(|rule| {
-                rule.direction == direction && self.traffic.matches(rule) && admits_peer(rule, &groups, peer)
-            });
-            let ports = rules
-                .flat_map(|rule| if rule.ports.is_empty() { vec![ALL_PORTS] } else { rule.ports.clone() });
-            let ports = intersection(&self.traffic.ports, &merged(ports.collect()));
+            let mut ports = Vec::new();
+            for rule in rules.filter(|rule| rule.direction == direction) {
+                let matched = self.traffic.ports_matching(rule, peer);
+                if matched.is_empty() {
+                    continue;
+                }
+                let blocks = blocks_of(rule);
+                if let Some(peers) = &mut self.peers {
+                    peers.add_rule(&blocks, peer);
+                }
+                if admits_peer(rule, &blocks, &groups, peer) {
+                    ports.extend(matched);
+                } else if peer.is_unspecified() && exposure(&blocks, number_of(peer).0).is_some() {
+                    may_admit_host = true;
+                }
+            }
             if !ports.is_empty() {
                 allowing.push(urn);
                 open.extend(ports);
@@ -144,10 +166,18 @@ impl Tracer<'_> {
         }
         let Some(first) = allowing.first().copied() else {
             let names = own.iter().map(Urn::name).collect::<Vec<_>>().join(", ");
-            let why = message!(
-                "trace.denied-by-group",
-                "no rule in security group {names} allows this traffic {way} {name}"
-            );
+            let why = if may_admit_host {
+                message!(
+                    "trace.host-address-unlisted",
+                    "unknown: security group {names} allows this traffic {way} {name} only for listed addresses, and the sender has \
+                     no public IP of its own; attach one, and list it"
+                )
+            } else {
+                message!(
+                    "trace.denied-by-group",
+                    "no rule in security group {names} allows this traffic {way} {name}"
+                )
+            };
             return Err(blocked(own.first(), why));
         };
         let names = allowing.into_iter().map(Urn::name).collect::<Vec<_>>().join(", ");
@@ -167,17 +197,18 @@ impl Tracer<'_> {
     }
 }
 
-fn admits_peer(rule: &DesiredRule, groups: &[DesiredGroup], peer: IpAddr) -> bool {
-    let is_listed = match &rule.peers {
-        Peers::Any => true,
-        Peers::Listed { blocks, groups: referenced } => {
-            blocks
-                .iter()
-                .any(|block| CidrBlock::parse_any(block).is_ok_and(|block| block.contains_address(peer)))
-                || groups.iter().any(|group| referenced.contains(&group.uid) && group.members.contains(&peer))
-        }
-    };
-    is_listed && rule.version.is_none_or(|version| version == number_of(peer).0)
+fn blocks_of(rule: &DesiredRule) -> Vec<CidrBlock> {
+    let Peers::Listed { blocks, .. } = &rule.peers else { return Vec::new() };
+    blocks.iter().filter_map(|block| CidrBlock::parse_any(block).ok()).collect()
+}
+
+fn admits_peer(rule: &DesiredRule, blocks: &[CidrBlock], groups: &[DesiredGroup], peer: IpAddr) -> bool {
+    let Peers::Listed { groups: referenced, .. } = &rule.peers else { return true };
+    if peer.is_unspecified() {
+        return exposure(blocks, number_of(peer).0) == Some(Exposure::All);
+    }
+    blocks.iter().any(|block| block.contains_address(peer))
+        || groups.iter().any(|group| referenced.contains(&group.uid) && group.members.contains(&peer))
 }
 
 /// Sorts ranges and joins those that overlap or adjoin.

@@ -146,6 +146,17 @@ impl Tracer<'_> {
         self.arrive(member, &members, source, private)
     }
 
+    /// Notes the blocks of a network and of its routes, if the trace is for any external address.
+    pub(super) fn note_routes(&mut self, network: &Urn) {
+        let (state, own_blocks) = (self.state, self.blocks(network));
+        let Some(peers) = &mut self.peers else { return };
+        let routers = Routers::of(state, network, &[]);
+        for subnet in state.collection(&collection_in(network, Kind::Subnet)) {
+            peers.listed.extend(routers.routes_of(subnet).into_iter().map(|(destination, _)| destination));
+        }
+        peers.excluded.extend(own_blocks);
+    }
+
     /// Checks that packets from `source` to a public address can enter `subnet` on `host`, and that their replies can leave.
     pub(super) fn admit_external(
         &mut self,
@@ -164,6 +175,7 @@ impl Tracer<'_> {
             return Err(blocked(Some(subnet), why));
         }
         self.check_public_address(host, public)?;
+        self.note_routes(network);
         if self.blocks(network).iter().any(|block| block.contains_address(source)) {
             let why = message!(
                 "trace.private-source",

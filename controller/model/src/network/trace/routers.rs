@@ -32,7 +32,7 @@ pub(super) fn trace_from_behind(
     let own = members.iter().find(|member| member.nic.uid == nic.nic.uid)?;
     let routers = Routers::of(state, &nic.network, &members);
     let (destination, NextHop::Instance(router)) = routers.lookup(own.nic, source)? else { return None };
-    Some(Tracer::follow(state, connection, |path| {
+    Some(Tracer::follow_peer(state, connection, source, None, |path, source| {
         path.pass_router(destination, router, to);
         path.filter(router, &members, Direction::Egress, to)?;
         path.check_agent(own, AgentFeature::CustomRoutes)?;

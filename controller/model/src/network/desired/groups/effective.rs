@@ -2,7 +2,7 @@
 //!
 //! Deliberately absent: the addresses of groups and instances, which differ from network to network.
 
-use rempart_api::effective_rules::{EffectiveRule, PeerScope, PortRange};
+use rempart_api::effective_rules::{EffectiveRule, Exposure, PeerScope, PortRange};
 use rempart_api::network::{IpVersion, SecurityGroupRuleSpec};
 use rempart_api::{Kind, Reference, Urn};
 
@@ -11,6 +11,7 @@ use crate::core::object::Object;
 use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::core::tx::ObjectChange;
+use crate::network::policy::exposure;
 
 /// ICMP types that hosts translate to `ICMPv6`: echo reply, destination unreachable and echo request.
 const DUAL_STACK_ICMP_TYPES: [i64; 3] = [0, 3, 8];
@@ -30,11 +31,18 @@ impl State {
         for peer in listed.iter().flatten() {
             match peer {
                 Peer::Block(block) if version.is_some_and(|version| version != block.version) => {}
-                Peer::Block(block) => peer_blocks.push(block.to_string()),
+                Peer::Block(block) => peer_blocks.push(*block),
                 Peer::Group(peer) | Peer::Gateway(peer) => peer_refs.push(Reference::to_urn(&peer.urn)),
                 Peer::Instance(urn) => peer_refs.push(Reference::to_urn(urn)),
             }
         }
+        let is_open =
+            listed.as_ref().is_none_or(|peers| peers.iter().any(|peer| matches!(peer, Peer::Gateway(_))));
+        let internet = |family: IpVersion| match version {
+            Some(version) if version != family => None,
+            _ if is_open => Some(Exposure::All),
+            _ => exposure(&peer_blocks, family),
+        };
         let peers = match listed {
             None => PeerScope::Anybody,
             Some(_) if peer_blocks.is_empty() && peer_refs.is_empty() => PeerScope::Nobody,
@@ -47,7 +55,9 @@ impl State {
             ports: rule.ports.iter().flat_map(ranges).map(|(from, to)| PortRange { from, to }).collect(),
             icmp: rule.icmp.clone(),
             peers,
-            peer_blocks,
+            peer_blocks: peer_blocks.iter().map(ToString::to_string).collect(),
+            internet_ipv4: internet(IpVersion::V4),
+            internet_ipv6: internet(IpVersion::V6),
             peer_refs,
             rule_ref: (from.kind() == Kind::SecurityGroupRule).then(|| Reference::to_urn(from)),
         }

@@ -40,7 +40,30 @@ fn implied_protocols_ports_and_peers_are_explicit() {
         rule["direction"] = json!("ingress");
         expected["direction"] = json!("ingress");
         world.put(&in_workspace(Kind::SecurityGroup, "g"), json!({"rules": [rule]})).unwrap();
-        assert_eq!(effective(&world), json!([expected]), "{rule}");
+        let mut found = effective(&world);
+        found[0].as_object_mut().unwrap().retain(|field, _| !field.starts_with("internet"));
+        assert_eq!(found, json!([expected]), "{rule}");
+    }
+}
+
+#[test]
+fn only_public_peers_expose_a_rule_to_the_internet() {
+    let mut world = World::hostless();
+    world.created(&in_workspace(Kind::InternetGateway, "gate"), json!({}));
+    for (peers, expected) in [
+        (json!(null), json!(["all", "all"])),
+        (json!(["internet-gateways/gate"]), json!(["all", "all"])),
+        (json!(["0.0.0.0/1", "128.0.0.0/1", "2001:db8::/32"]), json!(["all", "listed"])),
+        (json!(["0.0.0.0/1"]), json!(["listed", null])),
+        (
+            json!(["10.0.0.0/8", "192.168.1.7", "100.64.0.0/16", "fd00::/8", "instances/a"]),
+            json!([null, null]),
+        ),
+    ] {
+        let rules = json!({"rules": [{"direction": "ingress", "sourceRef": peers}]});
+        world.put(&in_workspace(Kind::SecurityGroup, "g"), rules).unwrap();
+        let rule = &effective(&world)[0];
+        assert_eq!(json!([rule["internetIpv4"], rule["internetIpv6"]]), expected, "{peers}");
     }
 }
 
