@@ -94,6 +94,29 @@ impl SshKeySpec {
     }
 }
 
+/// Checks the lines of an `authorized_keys` file, and that the data of each key is complete.
+///
+/// Unlike a stored key, a line may have options, and a type that only the guest may know, such as that of a certificate.
+///
+/// # Errors
+/// The text has no key, or a key with which nobody could log in.
+pub fn check_authorized_keys(text: &str) -> Result<(), InvalidPublicKey> {
+    check_public_keys(text)?;
+    public_keys(text).try_for_each(|line| {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        // The data of every key begins with its type, which tells the key from an option or a comment.
+        let key = words.windows(2).find_map(|pair| {
+            let blob = STANDARD.decode(pair[1]).ok()?;
+            blob.get(4..)?.starts_with(pair[0].as_bytes()).then_some((pair[0], blob))
+        });
+        let (key_type, blob) = key.ok_or(InvalidPublicKey::Damaged)?;
+        match check_blob(key_type, &blob) {
+            Err(InvalidPublicKey::Unsupported) => Ok(()),
+            checked => checked,
+        }
+    })
+}
+
 /// Checks the structure of a key in the SSH wire format. Whether a point is on its curve is left to the guest.
 fn check_blob(key_type: &str, blob: &[u8]) -> Result<(), InvalidPublicKey> {
     let all = wire_fields(blob).unwrap_or_default();
@@ -171,7 +194,7 @@ pub enum NotPublicKey {
 
 /// Checks that each line is a key, optionally preceded by options. Skips empty lines and comments.
 ///
-/// Validating the key data is left to the guest.
+/// [`check_authorized_keys`] also validates the key data.
 ///
 /// # Errors
 /// The format that was found instead.

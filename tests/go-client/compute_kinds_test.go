@@ -53,7 +53,7 @@ func newInstance(workspace, name, volume, nic string) *schema.Instance {
 	instance := &schema.Instance{
 		Metadata: at(workspace, name),
 		Spec: schema.InstanceSpec{
-			SkuRef: to(instanceSku), Zone: "a", SshKeys: []string{"ssh-ed25519 AAAA proof"},
+			SkuRef: to(instanceSku), Zone: "a", SshKeys: []string{"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEYwoPhjPYv0GMhyOWGcTzhYQnAT8jdvyYmNV7bpKcjM proof"},
 			BootVolume: schema.VolumeReference{DeviceRef: to("block-storages/" + volume), Type: schema.VolumeReferenceTypeVirtio},
 		},
 	}

@@ -83,8 +83,8 @@ async fn guest_receives_its_exact_seed(lab: &Lab) -> String {
     // Try to inject QEMU arguments through XML, and keys through YAML.
     let user_data = "#!/bin/sh\n</name><qemu:commandline><qemu:arg value='-S'/></qemu:commandline>\nlocal-hostname: \
                      pwned\n...\n--- !!python/object\n\"'\\\u{202e}é\t";
-    let key = "ssh-ed25519 AAAA </domain>\" 'x: y\\n' a@b";
-    let second = "ssh-rsa BBBB instance-id: stolen";
+    let key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEYwoPhjPYv0GMhyOWGcTzhYQnAT8jdvyYmNV7bpKcjM </domain>\" 'x: y\\n' a@b";
+    let second = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f instance-id: stolen";
     let before = lab.domains();
     let more = json!({ "userData": user_data, "sshKeys": [key, second] });
     let urn = lab.create("web-1", more).await;

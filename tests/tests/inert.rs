@@ -36,7 +36,7 @@ fn bodies() -> Vec<(Urn, Value)> {
     let instance = |name: &str, user_data: &str| {
         let spec = json!({
             "skuRef": "skus/DXS", "zone": "a", "bootVolume": { "deviceRef": name }, "userData": user_data,
-            "sshKeys": [format!("ssh-ed25519 AAAA {}", HOSTILE[0])],
+            "sshKeys": [format!("ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEYwoPhjPYv0GMhyOWGcTzhYQnAT8jdvyYmNV7bpKcjM {}", HOSTILE[0])],
         });
         (in_workspace(Kind::Instance, name), json!({ "spec": spec }))
     };

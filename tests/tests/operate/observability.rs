@@ -53,7 +53,9 @@ async fn request_id_appears_in_all_logs_down_to_libvirt() {
     let volume = format!("seca.storage/v1/{workspace}/block-storages/web");
     request(&lab, reqwest::Method::PUT, &volume, Some(json!({ "spec": disk }))).await;
     let mut body = lab.instance_body("web", json!({ "userData": "#canary-5c1d" }));
-    body["spec"]["sshKeys"] = json!(["ssh-ed25519 canary-5c1d"]);
+    body["spec"]["sshKeys"] = json!([
+        "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEYwoPhjPYv0GMhyOWGcTzhYQnAT8jdvyYmNV7bpKcjM canary-5c1d"
+    ]);
     let path = format!("seca.compute/v1/{workspace}/instances/web");
     let put = request(&lab, reqwest::Method::PUT, &path, Some(body)).await;
     lab.wait_until_active(&rempart_tests::instance("web")).await;

@@ -50,7 +50,7 @@ async fn secrets_never_appear_in_plaintext() {
     // Pad the secret beyond the forty lines that `tiny` prints: a guest's own console output is out of scope.
     let user_data = secrets.each_ref().map(|secret| format!("{}{secret}\n", "#\n".repeat(41)));
     let urn = instance("vault");
-    let control = format!("ssh-ed25519 {}", random_text(60));
+    let control = format!("ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIA{}", random_text(42));
     let mut fixture =
         Fixture { lab, urn, canaries: Canaries::default(), answers: Vec::new(), user_data, control };
     fixture.canaries.text(CONTROL, &fixture.control);

@@ -123,7 +123,7 @@ async fn changed_user_data_replaces_or_reinitializes(instance: &mut ManagedInsta
 }
 
 async fn stored_keys_are_copied_once(instance: &mut ManagedInstance) {
-    let own = "ssh-ed25519 AAAA own";
+    let own = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEYwoPhjPYv0GMhyOWGcTzhYQnAT8jdvyYmNV7bpKcjM own";
     let (warnings, refused) =
         instance.try_apply(json!({ "ssh_keys": [own], "ssh_key_names": ["bob"] })).await;
     assert!(warnings.contains("rempart_ssh_key"), "{warnings}");

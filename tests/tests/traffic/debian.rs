@@ -15,7 +15,7 @@ use crate::traffic::fixture::Fixture;
 const TIMEOUT: Duration = Duration::from_secs(400);
 
 const KEY: &str =
-    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIDebianDebianDebianDebianDebianDebianDebianDeb alice@laptop";
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEYwoPhjPYv0GMhyOWGcTzhYQnAT8jdvyYmNV7bpKcjM alice@laptop";
 
 /// User data whose last step prints the resulting configuration in one line.
 const USER_DATA: &str = "#cloud-config

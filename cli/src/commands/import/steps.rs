@@ -3,6 +3,7 @@
 //! The table of kinds gives the order. The only cycles go through security groups, so a group that refers to groups or to
 //! shared rules is created empty and gets its rules in a later step.
 
+use rempart_api::ssh_key::check_authorized_keys;
 use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
 
@@ -31,6 +32,13 @@ pub(super) enum Action {
 
 /// Returns the steps that create a resource, other than a volume with content. `is_unfinished`: an earlier run began it.
 pub(super) fn of(urn: Urn, mut body: Value, former_addresses: &[String], is_unfinished: bool) -> Vec<Step> {
+    if let Some(Value::Array(keys)) = body.pointer_mut("/spec/sshKeys") {
+        // A damaged key that an earlier release accepted lets nobody in, and must not prevent the import.
+        keys.retain(|key| key.as_str().is_some_and(|key| check_authorized_keys(key).is_ok()));
+        if keys.is_empty() {
+            body["spec"]["sshKeys"] = Value::Null;
+        }
+    }
     let former = body["spec"].clone();
     let action = match urn.kind() {
         Kind::SecurityGroup if is_unfinished => Action::Complete,

@@ -2,7 +2,7 @@
 
 use rempart_api::Urn;
 use rempart_api::compute::InstanceSpec;
-use rempart_api::ssh_key::{SshKeySpec, check_public_keys};
+use rempart_api::ssh_key::{SshKeySpec, check_authorized_keys};
 
 use crate::core::command::PutCommand;
 use crate::core::object::{Detail, Object};
@@ -28,7 +28,7 @@ impl SpecRules for SshKeySpec {
     }
 }
 
-/// Refuses private keys and anything else that is not a public key. Keys that the instance already has are exempt.
+/// Refuses private keys and anything else that is not a whole public key. Keys that the instance already has are exempt.
 ///
 /// Runs at admission, so that a private key never enters the log.
 ///
@@ -51,7 +51,7 @@ fn instance_faults(state: &State, urn: &Urn, new: &InstanceSpec) -> Vec<FieldErr
     };
     let keys = new.ssh_keys.iter().flatten().enumerate().filter(|(_, key)| !old.contains(key));
     let fault = |(position, key): (usize, &String)| {
-        let why = check_public_keys(key).err()?;
+        let why = check_authorized_keys(key).err()?;
         Some(FieldError::new(format!("/spec/sshKeys/{position}"), why.to_string()))
     };
     keys.filter_map(fault).collect()

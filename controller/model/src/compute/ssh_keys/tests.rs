@@ -47,3 +47,23 @@ fn members_read_keys_but_cannot_replace_them() {
     assert!(!may("bob", VerbSet::PUT) && !may("bob", VerbSet::DELETE) && !may("bob", VerbSet::ALL));
     assert!(!may("mallory", VerbSet::GET));
 }
+
+#[test]
+fn instance_refuses_every_truncated_key_unless_it_has_it_already() {
+    let mut world = World::at(7).with_active_instance();
+    let vm = world.state.of_kind(Kind::Instance).next().unwrap().urn.clone();
+    let spec = |key: &str| crate::fixture::instance_with("boot", json!({ "sshKeys": [key] }));
+    let check = |world: &mut World, key: &str| {
+        let put = world.put_command(&vm, spec(key));
+        check_ssh_keys(&world.state, &put).map_err(|refusal| refusal.detail)
+    };
+    for length in "ssh-ed25519 A".len()..KEY.rfind(' ').unwrap() {
+        let refusal = check(&mut world, &KEY[..length]).unwrap_err();
+        assert!(refusal.contains("is damaged or incomplete"), "{refusal}");
+    }
+    assert!(check(&mut world, &KEY.replace("ed25519 ", "rsa ")).is_err());
+    assert!(check(&mut world, &format!("{KEY}\n{}", &KEY[..40])).is_err());
+    assert_eq!(check(&mut world, &format!("# laptop\r\ncommand=\"ssh-add -l\",no-pty {KEY}\r\n")), Ok(()));
+    world.updated(&vm, spec(&KEY[..40]));
+    assert_eq!(check(&mut world, &KEY[..40]), Ok(()));
+}

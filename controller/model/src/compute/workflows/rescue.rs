@@ -3,7 +3,7 @@
 use rempart_api::cd::CD;
 use rempart_api::compute::InstanceSpec;
 use rempart_api::rescue::{DEFAULT_IMAGE, Rescue, Unrescue};
-use rempart_api::ssh_key::check_public_keys;
+use rempart_api::ssh_key::check_authorized_keys;
 use rempart_api::workflow::ChangeAction;
 use rempart_api::{Phase, Urn};
 
@@ -77,7 +77,9 @@ impl Planner<'_> {
         for (position, key) in ssh_keys.iter().enumerate() {
             let pointer = format!("/sshKeys/{position}");
             check_text(&mut faults, pointer.clone(), key, MAX_SSH_KEY_CHARACTERS);
-            faults.extend(check_public_keys(key).err().map(|why| FieldError::new(pointer, why.to_string())));
+            faults.extend(
+                check_authorized_keys(key).err().map(|why| FieldError::new(pointer, why.to_string())),
+            );
         }
         faults.into_result()?;
         if let (Spec::Instance(spec), true) = (&instance.spec, ssh_keys.is_empty()) {

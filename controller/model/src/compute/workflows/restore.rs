@@ -9,6 +9,7 @@ mod nics;
 
 use rempart_api::compute::InstanceSpec;
 use rempart_api::portability::INSTANCE_ID;
+use rempart_api::ssh_key::check_authorized_keys;
 use rempart_api::workflow::Restore;
 use rempart_api::{Kind, Urn};
 use serde_json::json;
@@ -94,7 +95,10 @@ impl Plan<Box<Restore>, InstanceSpec> for Planner<'_> {
             None => json!(original.sku_ref),
         };
         spec["zone"] = json!(zone);
-        spec["sshKeys"] = json!(Some(&original.ssh_keys).filter(|keys| !keys.is_empty()));
+        // A damaged key that an earlier release accepted lets nobody in, and must not prevent the restore.
+        let keys: Vec<_> =
+            original.ssh_keys.iter().filter(|key| check_authorized_keys(key).is_ok()).collect();
+        spec["sshKeys"] = json!(Some(keys).filter(|keys| !keys.is_empty()));
         spec["antiAffinityGroup"] =
             json!(settings.and_then(|settings| settings.anti_affinity_group.as_ref()));
 
