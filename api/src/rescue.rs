@@ -36,6 +36,9 @@ pub struct RescueStatus {
     pub image: String,
     /// The login name for SSH.
     pub login_name: String,
+    /// Whether the rescue system has yet to start, for example because the guest is still shutting down.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub pending: bool,
 }
 
 impl RescueStatus {

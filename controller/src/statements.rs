@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::Stream;
+use rempart_api::Timestamp;
 use rempart_api::billing::Grouping;
 use rempart_api::billing::{CurrentPrices, ExportFormat, Month, Statement};
 use rempart_model::{Rater, State, Summary, Tariff};
@@ -73,7 +74,7 @@ impl Statements {
         Ok(summary.finish())
     }
 
-    /// Returns the lines of a month as a stream of bytes. An error is always its last item.
+    /// Returns the lines of a month as a stream of bytes, without the usage from `end` on. An error is always its last item.
     ///
     /// # Errors
     /// As for [`Statements::summarise`].
@@ -81,12 +82,13 @@ impl Statements {
         &self,
         scope: &StatementScope,
         format: ExportFormat,
+        end: Option<Timestamp>,
     ) -> Result<impl Stream<Item = io::Result<Bytes>> + use<>, ServiceError> {
         let tariff = self.tariff(scope).await?;
         let (month, region) = (scope.month, scope.state.core().region.to_string());
-        let until = scope.state.blank_statement(month, now()).until;
-        let last_moment =
-            rempart_api::Timestamp::from_unix_ms(until.unix_ms().min(month.end().unix_ms() - 1));
+        let counted = scope.state.blank_statement(month, now()).until;
+        let until = end.map_or(counted, |end| end.clamp(month.start(), counted));
+        let last_moment = Timestamp::from_unix_ms(until.unix_ms().min(month.end().unix_ms() - 1));
         let provider = tariff.provider(last_moment).unwrap_or(&region).to_owned();
         let writer = LineWriter::new(format, month, provider, region);
         let work = (Records::of_resources(self.clone(), scope), Rater::new(month, until, tariff), writer);

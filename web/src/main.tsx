@@ -44,8 +44,8 @@ function SignedIn({ session, onLanguage }: { session: Session; onLanguage: () =>
   const Page = usePage(route?.load);
   const last = useRef(pathname);
   useEffect(() => {
-    if (pathname !== "/") return;
     const first = session.tenants?.[0];
+    if (pathname !== "/" && !(pathname === "/welcome" && first)) return;
     navigate(first ? `/t/${first}` : session.operator ? "/region" : "/welcome", { replace: true });
   }, [pathname, session]);
   useEffect(() => {
@@ -63,7 +63,8 @@ function SignedIn({ session, onLanguage }: { session: Session; onLanguage: () =>
     <SessionContext.Provider value={session}>
       <Frame path={pathname} params={route?.params ?? {}} onLanguage={onLanguage}>
         {Page && route ? (
-          <Page key={pathname} params={route.params} />
+          // A page starts anew when the user joins or leaves its tenant, so that it keeps nothing that they may no longer read.
+          <Page key={`${pathname} ${session.tenants?.includes(route.params.tenant ?? "")}`} params={route.params} />
         ) : route || pathname === "/" ? (
           <p class="waiting">{t.loading}</p>
         ) : (
@@ -82,7 +83,17 @@ function App() {
   const [, redraw] = useState(0);
   const pendingRequests = useRef<(() => void)[]>([]);
   // Re-render periodically: relative times and the detection of stalled resources change without an event.
-  useTick();
+  const tick = useTick();
+  // Memberships change without an event too.
+  useEffect(() => {
+    if (!tick || !session) return;
+    const update = (now: SessionState) => {
+      if (!("session" in now) || now.session.subject !== session.subject || JSON.stringify(now.session) === JSON.stringify(session)) return;
+      remember(now.session);
+      setSession(now.session);
+    };
+    whoAmI().then(update, () => {});
+  }, [tick]);
   useEffect(() => {
     whenSignedOut(
       () =>

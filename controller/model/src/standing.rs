@@ -68,6 +68,13 @@ pub fn standing(state: &State, object: &Object, requested_urn: &Urn, audience: A
 }
 
 fn step(state: &State, object: &Object, audience: Audience) -> Option<StandingStep> {
+    // Nothing waits for a host whose failover has finished.
+    if let Detail::Host(host) = &object.detail
+        && host.fence.is_some()
+        && state.on_host(object.urn.name()).next().is_none()
+    {
+        return None;
+    }
     let own = current_step(state, object);
     let unavailable = unavailable_host(state, object);
     let unavailable = unavailable.as_ref().map(|(host, current)| (host, *current));

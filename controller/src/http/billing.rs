@@ -24,6 +24,7 @@ struct StatementQuery {
     group_by: Option<String>,
     #[serde(default)]
     format: ExportFormat,
+    until: Option<rempart_api::Timestamp>,
 }
 
 pub(super) async fn list_prices(context: RequestContext, request: HttpRequest) -> HttpResult {
@@ -46,9 +47,9 @@ pub(super) async fn show_statement(context: RequestContext, mut request: HttpReq
 /// Streams the lines. A failure after the first bytes aborts the body, which every client detects.
 pub(super) async fn export_lines(context: RequestContext, mut request: HttpRequest) -> HttpResult {
     let scope = scope(&context, &mut request).await?;
-    let StatementQuery { format, .. } = parameters(request.uri())?;
+    let StatementQuery { format, until, .. } = parameters(request.uri())?;
     let permit = context.settings.shares.export(&context.party())?;
-    let pieces = Box::pin(context.settings.statements.export(&scope, format)).await?;
+    let pieces = Box::pin(context.settings.statements.export(&scope, format, until)).await?;
     let (content_type, extension) = match format {
         ExportFormat::Json => ("application/json", "json"),
         ExportFormat::Csv => ("text/csv; charset=utf-8", "csv"),

@@ -37,6 +37,8 @@ export function Badge({ tone, children }: { tone: Tone; children: string }) {
   return <span class={`badge ${tone}`}>{children}</span>;
 }
 
+const isRescued = ({ status }: Instance) => status?.rescue && !status.rescue.pending;
+
 export function State({ view }: { view: Any }) {
   const { label, tone } = stateOf(view);
   return (
@@ -48,7 +50,7 @@ export function State({ view }: { view: Any }) {
           <Badge tone="bad">{t.volumeLocked}</Badge>
         </>
       )}
-      {(view as Instance).status?.rescue && (
+      {isRescued(view as Instance) && (
         <>
           {" "}
           <Badge tone="busy">{t.inRescueMode}</Badge>
@@ -76,7 +78,7 @@ export function Explanation({ view }: { view: Any }) {
     // Wait briefly, so that short transitions trigger no request.
     const timer = setTimeout(() => void get<Standing>(explainPath(ref), controller.signal).then(setStanding, () => {}), 400);
     return () => (clearTimeout(timer), controller.abort());
-  }, [ref, resourceVersion, settled, condition?.reason, condition?.state]);
+  }, [ref, resourceVersion, settled, condition?.reason, condition?.state, condition?.message]);
   const message = standing?.message ?? condition?.message;
   if (settled || !(message || standing?.step)) return null;
   const { step } = standing ?? {};

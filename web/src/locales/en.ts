@@ -277,9 +277,13 @@ export const en = {
   reconnect: "Reconnect",
   powerActions: { start: "Start", stop: "Stop", restart: "Restart" },
   powerTitles: { stop: (name: string) => `Stop ${name}?`, restart: (name: string) => `Restart ${name}?` },
+  shutdownHints: {
+    windows: "The guest is asked to shut down, and is powered off if it is still running after 5 minutes.",
+    other: "The guest is asked to shut down, and is powered off if it is still running after 30 seconds.",
+  },
   powerHints: {
-    stop: "The guest will be shut down gracefully. Volumes and IP addresses are kept and still count towards your quota.",
-    restart: "The guest will be shut down gracefully and started again.",
+    stop: "Volumes and IP addresses are kept and still count towards your quota.",
+    restart: "The instance is then started again.",
   },
   deleteTitle: (name: string) => `Delete ${name}?`,
   bulkStartHint: "Each instance will start as soon as possible.",

@@ -287,9 +287,13 @@ export const fr: typeof en = {
   reconnect: "Rétablir la connexion",
   powerActions: { start: "Démarrer", stop: "Arrêter", restart: "Redémarrer" },
   powerTitles: { stop: (name) => `Arrêter ${name} ?`, restart: (name) => `Redémarrer ${name} ?` },
+  shutdownHints: {
+    windows: "L’arrêt du système sera demandé, puis forcé au bout de 5 minutes.",
+    other: "L’arrêt du système sera demandé, puis forcé au bout de 30 secondes.",
+  },
   powerHints: {
-    stop: "Le système sera arrêté proprement. Les volumes et les adresses IP sont conservés et restent décomptés de votre quota.",
-    restart: "Le système sera arrêté proprement, puis redémarré.",
+    stop: "Les volumes et les adresses IP sont conservés et restent décomptés de votre quota.",
+    restart: "L’instance sera ensuite redémarrée.",
   },
   deleteTitle: (name) => `Supprimer ${name} ?`,
   bulkStartHint: "Chaque instance démarrera dès que possible.",

@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { QUOTA_ITEMS } from "rempart-api";
-import { find } from "../api/call";
+import { find, listFirstOrEmpty } from "../api/call";
 import { collection, nameOf, tenantRef } from "../api/path";
 import { useLoaded } from "../api/poll";
 import { MINOR_ITEMS, quotaLabel, usageOf } from "../api/quota";
@@ -59,6 +59,8 @@ export function Overview({ params }: { params: Params }) {
   );
   const inside = useWatch(watched);
   const found = [...inside.items.values()];
+  // A budget's rate changes with other resources, without an event of its own.
+  const budgets = useLoaded(() => listFirstOrEmpty<Resource>(collection("budgets", { tenant })), [tenant, found.length, useTick()]) ?? [];
   const instances = found.filter((item) => item.metadata.kind === "instance") as unknown as Instance[];
   const names = workspaces.map((item) => item.metadata.name);
   const workspace = lastWorkspace(tenant, names);
@@ -77,7 +79,7 @@ export function Overview({ params }: { params: Params }) {
         </span>
       </div>
       <ErrorNotice>{problem?.message}</ErrorNotice>
-      <AttentionList resources={found} />
+      <AttentionList resources={found} budgets={budgets} />
       {monitored.length < workspaces.length && (
         <p class="note">{t.unmonitoredWorkspaces(number(workspaces.length - monitored.length))}</p>
       )}
@@ -135,9 +137,9 @@ function Running({ instances }: { instances: Instance[] }) {
   return <>{t.countOfTotal(number(on), number(instances.length))}</>;
 }
 
-/** Lists failed and stalled resources with the reason. */
-function AttentionList({ resources }: { resources: Resource[] }) {
-  const affected = (resources as Resource<unknown, Status>[]).filter(needsAttention);
+/** Lists the budgets that warn, and failed and stalled resources, with the reason. */
+function AttentionList({ resources, budgets }: { resources: Resource<unknown, Status>[]; budgets: Resource<unknown, Status>[] }) {
+  const affected = [...budgets.filter(({ status }) => status?.conditions?.[0]?.reason?.startsWith("Budget")), ...resources.filter(needsAttention)];
   if (!affected.length) return null;
   return (
     <section aria-label={t.needsAttention}>
@@ -149,7 +151,7 @@ function AttentionList({ resources }: { resources: Resource[] }) {
             <a href={urlOf(view)}>
               <b>{view.metadata.name}</b>
             </a>{" "}
-            <State view={view} />
+            {view.metadata.kind !== "budget" && <State view={view} />}
           </p>
           <Explanation view={view} />
         </article>
@@ -161,6 +163,7 @@ function AttentionList({ resources }: { resources: Resource[] }) {
 
 function urlOf({ metadata: { kind, tenant, workspace, name } }: Resource<unknown, unknown>): string {
   const inside = `/t/${tenant}/w/${workspace}`;
+  if (kind === "budget") return `/t/${tenant}/budgets/${name}`;
   if (kind === "instance") return `${inside}/instances/${name}`;
   return kind.startsWith("backup") ? `${inside}/backups` : `${inside}/volumes?search=${name}`;
 }

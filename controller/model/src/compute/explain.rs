@@ -23,6 +23,13 @@ impl State {
     }
 }
 
+impl InstanceDetail {
+    /// Returns whether the host has yet to carry out a start or a restart.
+    pub(crate) fn awaits_start(&self) -> bool {
+        self.power.on && self.executed_power_generation < self.power.generation
+    }
+}
+
 pub(crate) fn explain_instance(
     state: &State,
     object: &Object,
@@ -92,6 +99,14 @@ pub(crate) fn explain_instance(
             message!(
                 "instance.shutting-down",
                 "The guest is shutting down. It will be powered off if it has not shut down within {} seconds.",
+                object.shutdown_seconds()
+            ),
+        ),
+        Phase::Updating if instance.awaits_start() => step(
+            "Changing",
+            message!(
+                "instance.restarting",
+                "Waiting for the guest to shut down before it is started again. It will be powered off if it has not shut down within {} seconds.",
                 object.shutdown_seconds()
             ),
         ),

@@ -169,6 +169,7 @@ impl SpecRules for InstanceSpec {
             system.map(|system| RescueStatus {
                 image: system.image.clone(),
                 login_name: system.login_name.clone(),
+                pending: instance.awaits_start(),
             }),
         );
     }

@@ -24,6 +24,10 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
     });
     let format =
         json!({ "name": "format", "in": "query", "schema": schemas.subschema_for::<ExportFormat>() });
+    let until = json!({
+        "name": "until", "in": "query", "description": "The `until` of a statement, so that the lines add up to its totals",
+        "schema": { "type": "string", "format": "date-time" },
+    });
     let lines = json!({ "type": "array", "items": schemas.subschema_for::<StatementLine>() });
     for (statement, export, name, subject, parameters) in [
         (
@@ -46,7 +50,7 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
             &format!("Export the lines of a month for {subject}"),
             response,
         );
-        get["parameters"] = json!([format]);
+        get["parameters"] = json!([format, until]);
         get["responses"]["200"]["content"] = json!({
             "application/json": { "schema": { "type": "object", "required": ["items"], "properties": { "items": lines } } },
             "text/csv": { "schema": { "type": "string" } },

@@ -151,6 +151,7 @@ export const region = {
   // Failover
   failover: "Failover",
   failoverActions: { fence: "Fence", "power-off": "Power off", recover: "Recover" },
+  failoverFinished: "The failover has finished. The host stays fenced until it is back.",
   fenceStates: {
     unfenced: "The host is unreachable and not fenced. Its guests may still be running.",
     fencing: "The host is being fenced, by Ceph’s blocklist or through its BMC. Its instances are restarted afterwards.",

@@ -163,6 +163,7 @@ export const region: typeof en = {
   // Failover
   failover: "Basculement",
   failoverActions: { fence: "Exclure", "power-off": "Mettre hors tension", recover: "Récupérer" },
+  failoverFinished: "Le basculement est terminé. L’hôte reste exclu jusqu’à son retour.",
   fenceStates: {
     unfenced: "L’hôte est injoignable et n’est pas exclu. Ses instances fonctionnent peut-être encore.",
     fencing: "L’exclusion de l’hôte est en cours, par la liste de blocage de Ceph ou par son BMC. Ses instances redémarreront ensuite.",

@@ -45,7 +45,6 @@ export const tenant = {
   changeDriverCd: "Change driver CD",
   ejectDriverCd: "Eject driver CD",
   windowsHardwareHint: "Install the virtio drivers in Windows before you switch to virtio. Data volumes always need them.",
-  windowsRescueRunningHint: "The guest will be shut down first, and powered off if it is still running after 5 minutes.",
   windowsLoginHint:
     "If the system has cloudbase-init, log in with the initial password from the instance’s page. Otherwise, use an existing account.",
   windowsIsoLoginHint: "You choose your password in the Windows installer.",
@@ -63,17 +62,17 @@ export const tenant = {
   rescueTitle: (name: string) => `Boot ${name} in rescue mode?`,
   rescueHint:
     "The instance boots a rescue system from an ISO image, with its volumes and network interfaces attached. Rempart does not mount or change the volumes, and your user data is not run.",
-  rescueRunningHint: "The guest will be shut down first, and powered off if it is still running after 30 seconds.",
   rescueKeysHint:
     "One public key per line. Keys that you select or paste apply only to the rescue system. By default, it uses the instance’s keys.",
   noRescueImage: "No ISO image is named “rescue”. Ask your operator to share one, or use the ISO image of a live system.",
   chooseIsoImage: "Choose an ISO image",
   enterRescue: "Enter rescue mode",
   rescueNotice: "This instance is in rescue mode.",
+  rescuePending: "The rescue system has not started yet.",
   rescueNoticeHint: (image: string) => `It boots the ISO image ${image} instead of its own system until you leave this mode.`,
   leaveRescue: "Leave rescue mode",
   leaveRescueHint: "The rescue system is shut down. Only the changes that you have saved on its volumes are kept.",
-  resizeRunningHint: "The guest will be shut down gracefully and started again with the new size.",
+  resizeRunningHint: "The instance is then started again with the new size.",
   rebuild: "Rebuild",
   rebuildTitle: (name: string) => `Rebuild ${name}?`,
   rebuildHint:

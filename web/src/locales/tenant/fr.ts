@@ -55,7 +55,6 @@ export const tenant: typeof en = {
   ejectDriverCd: "Éjecter le CD de pilotes",
   windowsHardwareHint:
     "Installez les pilotes virtio dans Windows avant de passer à virtio. Ils sont toujours nécessaires pour les volumes de données.",
-  windowsRescueRunningHint: "Le système sera d’abord arrêté. L’arrêt sera forcé au bout de 5 minutes.",
   windowsLoginHint:
     "Si le système est doté de cloudbase-init, connectez-vous avec le mot de passe initial, disponible sur la page de l’instance. Sinon, utilisez un compte existant.",
   windowsIsoLoginHint: "Vous choisirez votre mot de passe pendant l’installation de Windows.",
@@ -74,7 +73,6 @@ export const tenant: typeof en = {
   rescueTitle: (name) => `Démarrer ${name} en mode de secours ?`,
   rescueHint:
     "L’instance démarre sur l’image ISO d’un système de secours, avec ses volumes et ses interfaces réseau. Rempart ne monte ni ne modifie les volumes, et vos données utilisateur ne sont pas exécutées.",
-  rescueRunningHint: "Le système sera d’abord arrêté. L’arrêt sera forcé au bout de 30 secondes.",
   rescueKeysHint:
     "Une clé publique par ligne. Les clés sélectionnées ou collées ne s’appliquent qu’au système de secours. Par défaut, il utilise celles de l’instance.",
   noRescueImage:
@@ -82,10 +80,11 @@ export const tenant: typeof en = {
   chooseIsoImage: "Choisissez une image ISO",
   enterRescue: "Activer le mode de secours",
   rescueNotice: "Cette instance est en mode de secours.",
+  rescuePending: "Le système de secours n’a pas encore démarré.",
   rescueNoticeHint: (image) => `Tant que ce mode est actif, elle démarre sur l’image ISO ${image}, et non sur son propre système.`,
   leaveRescue: "Quitter le mode de secours",
   leaveRescueHint: "Le système de secours sera arrêté. Seules les modifications enregistrées sur ses volumes sont conservées.",
-  resizeRunningHint: "Le système sera arrêté proprement, puis redémarré avec la nouvelle taille.",
+  resizeRunningHint: "L’instance sera ensuite redémarrée avec la nouvelle taille.",
   rebuild: "Réinstaller",
   rebuildTitle: (name) => `Réinstaller ${name} ?`,
   rebuildHint:

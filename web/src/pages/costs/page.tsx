@@ -113,7 +113,9 @@ export function Costs({ params: { tenant } }: { params: Params }) {
               <small>{t.notAnInvoice}</small>
             </Section>
           )}
-          {statement.totals.length + statement.unpricedItems.length > 0 && <Downloads path={path.replace(/current$/, statement.month)} />}
+          {statement.totals.length + statement.unpricedItems.length > 0 && (
+            <Downloads path={path.replace(/current$/, statement.month)} until={statement.until} />
+          )}
           <Commands
             snippets={{
               rempart: command("rempart", "statement", "show", month, ...(tenant ? ["-t", tenant] : ["--all-tenants"]), "--by", grouping),
@@ -198,13 +200,13 @@ function UnobservedPeriods({ statement: { unobserved, state } }: Props) {
   );
 }
 
-/** Plain links, which the session cookie authenticates. The browser streams a file of any size to disk. */
-function Downloads({ path }: { path: string }) {
+/** Plain links, which the session cookie authenticates. The browser streams a file of any size to disk. Its lines end where the totals do. */
+function Downloads({ path, until }: { path: string; until: string }) {
   return (
     <Section title={t.downloads}>
       <div class="row">
         {FORMATS.map((format) => (
-          <a key={format} class="plain" download href={`${path}/lines?format=${format.toLowerCase()}`}>
+          <a key={format} class="plain" download href={`${path}/lines?${new URLSearchParams({ format: format.toLowerCase(), until })}`}>
             {format}
           </a>
         ))}

@@ -7,6 +7,7 @@ import { confirmRequest } from "../../components/confirmation";
 import { t } from "../../locales";
 import { StoppedCost } from "../price";
 import { powerSnippets, runPowerAction, powerPermission, powerDisabledReason } from "./actions";
+import { ShutdownHint } from "./shutdown";
 
 export function Start({ view }: { view: Instance }) {
   const { busy, problem, run } = useTask();
@@ -36,6 +37,7 @@ export function PowerButton({ action, view }: { action: "stop" | "restart"; view
       snippets={powerSnippets(action, view)}
       task={() => runPowerAction(action, view)}
     >
+      <ShutdownHint view={view} />
       <p>{t.powerHints[action]}</p>
       {action === "stop" && <StoppedCost />}
     </DialogButton>

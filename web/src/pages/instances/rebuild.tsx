@@ -14,6 +14,7 @@ import { imageName, listImages } from "./catalogue";
 import { isWindows } from "./hardware";
 import { KeyFields, NO_KEYS, keyFlags, keyOptions, privateKeyError } from "./keys";
 import { imageArgument } from "./launch";
+import { ShutdownHint } from "./shutdown";
 
 export const Rebuild = dialog(({ view }: { view: Instance }) => {
   const { name, ref, tenant = "" } = view.metadata;
@@ -35,6 +36,7 @@ export const Rebuild = dialog(({ view }: { view: Instance }) => {
       equivalents={() => ({ rempart: cliIn(view.metadata, "rebuild", name, ...flags) })}
     >
       <p>{t.rebuildHint}</p>
+      <ShutdownHint view={view} />
       <ImageSelect tenant={tenant} {...bind("image")} />
       <details>
         <summary>{t.advancedOptions}</summary>

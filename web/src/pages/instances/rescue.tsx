@@ -12,10 +12,10 @@ import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 import { uploadBlocker } from "./actions";
 import { listIsoNames } from "./catalogue";
-import { isWindows } from "./hardware";
 import { NoIsoImages } from "./images";
 import { KeyFields, NO_KEYS, keyFlags, keyOptions, privateKeyError } from "./keys";
 import { imageArgument } from "./launch";
+import { ShutdownHint } from "./shutdown";
 
 /** The names of the default image. No other image is preselected, because an unattended installer could erase the volumes. */
 const DEFAULT_IMAGES = ["rescue", "public/rescue"];
@@ -43,7 +43,7 @@ export const Rescue = dialog(({ view }: { view: Instance }) => {
       equivalents={() => ({ rempart: cliIn(view.metadata, "rescue", name, ...flags) })}
     >
       <p>{t.rescueHint}</p>
-      {view.status?.powerState === "on" && <p>{isWindows(view) ? t.windowsRescueRunningHint : t.rescueRunningHint}</p>}
+      <ShutdownHint view={view} />
       <ErrorNotice>{problem}</ErrorNotice>
       {names && !defaultImage && <p class="notice">{t.noRescueImage}</p>}
       {isEmpty ? (
@@ -76,7 +76,7 @@ export function RescueNotice({ view }: { view: Instance }) {
   return (
     <div class="notice busy">
       <p role="status">
-        <b>{t.rescueNotice}</b> {t.rescueNoticeHint(rescue.image)}
+        <b>{rescue.pending ? t.rescuePending : t.rescueNotice}</b> {t.rescueNoticeHint(rescue.image)}
       </p>
       <WorkflowButton
         view={view}
@@ -85,6 +85,7 @@ export function RescueNotice({ view }: { view: Instance }) {
         equivalents={() => ({ rempart: cliIn(view.metadata, "unrescue", name) })}
       >
         <p>{t.leaveRescueHint}</p>
+        <ShutdownHint view={view} />
       </WorkflowButton>
     </div>
   );

@@ -13,6 +13,7 @@ import { dialog } from "../../components/opening";
 import { t } from "../../locales/tenant";
 import { usePrices } from "../price";
 import { useUsage } from "../quota";
+import { ShutdownHint } from "./shutdown";
 import { Sizes, smallestFirst } from "./sizes";
 
 export const Resize = dialog(({ view }: { view: Instance }) => {
@@ -35,6 +36,7 @@ export const Resize = dialog(({ view }: { view: Instance }) => {
       terraform={`sku_ref = "skus/${sku}"  # rempart_instance.${name}`}
     >
       <SizeOptions tenant={tenant} now={now} value={sku} onValue={setSku} />
+      <ShutdownHint view={view} />
       {view.status.powerState === "on" && <p>{t.resizeRunningHint}</p>}
     </RequestButton>
   );

@@ -95,14 +95,15 @@ function DataLoss({ item: { localVolumes = [] } }: { item: FailoverItem }) {
 
 export function FailoverProgress({ failover }: { failover: FailoverStatus }) {
   const { state, since, hold, blocklisted, confirmedBy, recovering, evicted, remaining } = failover;
+  const isFinished = state === "fenced" && remaining.length === 0;
   // The obstacle of a resource that is not yet due to move is only a forecast.
   const isDue = (item: FailoverItem) => state === "fenced" && (item.automatic || recovering);
   const stateOf = (item: FailoverItem) =>
     item.blocked && isDue(item) ? "blocked" : recovering ? "recovering" : item.automatic ? "automatic" : "manual";
   return (
     <Section title={t.failover}>
-      <div class={`notice ${FENCE_TONES[state]}`} role="status">
-        <p>{t.fenceStates[state]}</p>
+      <div class={isFinished ? "notice" : `notice ${FENCE_TONES[state]}`} role="status">
+        <p>{isFinished ? t.failoverFinished : t.fenceStates[state]}</p>
         {hold && <p>{t.fenceHolds[hold]}</p>}
       </div>
       <dl class="facts">
