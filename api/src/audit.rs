@@ -49,6 +49,12 @@ pub struct AuditEntry {
     pub request_id: Uuid,
     /// The subject that sent the request.
     pub actor: String,
+    /// The display name of the actor's account, if the reader may know it. It is neither unique nor verified.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub actor_name: Option<String>,
+    /// The address from which the request came. Absent for Rempart's own actions, and before cluster version 7.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub address: Option<std::net::IpAddr>,
     /// The requested action.
     pub action: String,
     /// The target of the action.
@@ -61,6 +67,24 @@ pub struct AuditEntry {
     /// What an accepted `put` has changed, as far as that is recorded. Empty for entries before cluster version 5.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub changes: Vec<AuditChange>,
+    /// The values that the request has changed, if the reader may read the resource. Empty for entries before cluster version 7.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub fields: Vec<FieldChange>,
+}
+
+/// The change of one value. An element that is added to a list has no `from`, and one that is removed has no `to`.
+#[serde_with::skip_serializing_none]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FieldChange {
+    /// The path in the resource, such as `spec.quota.vCPU` or `labels.tier`. `...` stands for further changes, past the first 50.
+    pub field: String,
+    /// The earlier value as text, cut at 300 characters; absent if there was none.
+    pub from: Option<String>,
+    /// The same for the new value.
+    pub to: Option<String>,
+    /// Whether the values are not recorded, because they may be secret.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub hidden: bool,
 }
 
 /// One effect of a `put`.
@@ -84,6 +108,10 @@ pub struct AuditQuery {
     pub since: Option<Timestamp>,
     /// Only entries with this actor.
     pub actor: Option<String>,
+    /// Only entries whose `actor` or `actorName` contains this text, in any case.
+    pub who: Option<String>,
+    /// Only entries about this tenant or its resources. A tenant's own trail ignores it.
+    pub tenant: Option<String>,
     /// Only entries whose subject contains this text.
     pub subject: Option<String>,
     /// Maximum number of entries, 1..1000; defaults to 100. A page exceeds it to end with all entries of one batch.

@@ -5,15 +5,17 @@
 
 mod activity;
 pub mod history;
+mod reader;
 mod refusals;
 mod tree;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use rempart_api::Timestamp;
 use rempart_api::audit::tree::AuditCheckpoint;
-use rempart_api::audit::{AuditChange, AuditEntry, AuditPage, AuditQuery};
+use rempart_api::audit::{AuditChange, AuditPage, AuditQuery, FieldChange};
 use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -21,6 +23,7 @@ use tokio::time::timeout;
 use crate::service::ServiceError;
 use crate::store::{AuditRow, AuditSearch, AuditSearchPage, Store};
 pub use activity::ActivityCursor;
+pub use reader::AuditReader;
 pub use refusals::RefusalRecorder;
 pub use tree::AuditTree;
 
@@ -39,6 +42,7 @@ pub struct AuditTrail {
 }
 
 #[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct StoredOutcome {
     accepted: bool,
     #[serde(default)]
@@ -48,6 +52,11 @@ struct StoredOutcome {
     /// The HTTP status of a request that was refused before it reached the log.
     status: Option<u16>,
     checkpoint: Option<AuditCheckpoint>,
+    address: Option<std::net::IpAddr>,
+    #[serde(default)]
+    fields: Vec<FieldChange>,
+    #[serde(default)]
+    tenant_fields: Vec<FieldChange>,
 }
 
 impl StoredOutcome {
@@ -69,33 +78,33 @@ impl AuditTrail {
         AuditTrail { store, flushed }
     }
 
-    /// Returns a page of entries for `tenant`, or for all tenants, current up to log entry `index`. The caller must have checked
-    /// permissions.
+    /// Returns a page of entries that is current as of the reader's state. The caller must have checked permissions.
     ///
     /// # Errors
     /// A control plane fault.
     pub async fn read(
         &self,
-        index: u64,
-        tenant: Option<&str>,
+        reader: &AuditReader<'_>,
         query: &AuditQuery,
     ) -> Result<AuditPage, ServiceError> {
-        self.catch_up(index).await;
+        self.catch_up(reader.state.applied_index()).await;
+        let who = query.who.as_deref().map(|text| text.trim().to_lowercase());
         let limit = query.limit.unwrap_or(DEFAULT_PAGE_SIZE).clamp(1, MAX_PAGE_SIZE);
         let search = AuditSearch {
             before: query.before,
             since_ms: query.since.map_or(0, Timestamp::unix_ms),
-            tenant: tenant.map(str::to_owned),
+            tenant: reader.tenant.or(query.tenant.as_deref()).map(str::to_owned),
             actor: query.actor.clone(),
+            who: who.as_deref().map(|text| reader.actor_search(text)),
             subject: query.subject.clone(),
             limit,
         };
         let found = self.search(&search).await?;
-        Ok(AuditPage {
-            items: found.rows.into_iter().map(entry).collect(),
-            before: found.next,
-            incomplete: found.incomplete,
-        })
+        let mut items = reader.entries(found.rows);
+        if let Some(text) = &who {
+            items.retain(|entry| reader::is_by(entry, text));
+        }
+        Ok(AuditPage { items, before: found.next, incomplete: found.incomplete })
     }
 
     /// Waits briefly until Postgres has the entries up to `index`, and returns whether it does.
@@ -115,24 +124,18 @@ pub(crate) fn leaf(row: &AuditRow) -> String {
     let [actor, action, subject] =
         [&row.actor, &row.action, &row.subject].map(|text| serde_json::Value::from(text.as_str()));
     let at = Timestamp::from_unix_ms(*at_ms);
+    // Operators and the log server read leaves, so these have only a digest of the values of tenants' resources.
+    let outcome = match outcome.split_once(r#","tenantFields":"#) {
+        Some((start, values)) => {
+            let values = values.strip_suffix('}').unwrap_or(values);
+            let digest = hex::encode(digest(&SHA256, values.as_bytes()));
+            format!(r#"{start},"tenantFieldsSha256":"{digest}"}}"#)
+        }
+        None => outcome.clone(),
+    };
     format!(
         r#"{{"index":{log_index},"ordinal":{ordinal},"at":"{at}","requestId":"{request_id}","actor":{actor},"action":{action},"subject":{subject},"outcome":{outcome}}}"#
     )
-}
-
-fn entry(row: AuditRow) -> AuditEntry {
-    let outcome = StoredOutcome::of(&row);
-    AuditEntry {
-        index: row.log_index.cast_unsigned(),
-        at: Timestamp::from_unix_ms(row.at_ms),
-        request_id: row.request_id,
-        actor: row.actor,
-        action: row.action,
-        subject: row.subject,
-        accepted: outcome.accepted,
-        reason: outcome.refusal.map(|refusal| refusal.detail),
-        changes: outcome.changes,
-    }
 }
 
 #[test]
@@ -143,4 +146,7 @@ fn bytes_of_a_leaf_are_frozen() {
         r#""actor":"system","action":"put","subject":"é\"\\/\n\u0001","outcome":{"accepted":true}}"#
     );
     assert_eq!(leaf(&row), expected);
+    let row = AuditRow { outcome: r#"{"accepted":true,"tenantFields":[]}"#.to_owned(), ..row };
+    let end = r#"{"accepted":true,"tenantFieldsSha256":"4f53cda18c2baa0c0354bb5f9a3ecbe5ed12ab4d8e11ba873c2f11161202b945"}}"#;
+    assert!(leaf(&row).ends_with(end), "{}", leaf(&row));
 }

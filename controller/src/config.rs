@@ -140,6 +140,10 @@ pub struct RunArgs {
         value_parser = value::number::<u32>(16..=100_000)
     )]
     pub http_connections: u32,
+    /// Comma-separated networks of the reverse proxies that append the client's address to `X-Forwarded-For`. The audit trail and the
+    /// list of sessions then show that address instead of the proxy's.
+    #[arg(long, env = "REMPART_TRUSTED_PROXIES", value_delimiter = ',')]
+    pub trusted_proxies: Vec<ipnet::IpNet>,
     /// Rate limit per caller and controller, in requests per second, with bursts of twice that; 0 disables the limit. The callers of a
     /// tenant together get five times that.
     #[arg(long, env = "REMPART_REQUESTS_PER_SECOND", default_value_t = 200)]

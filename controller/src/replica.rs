@@ -22,6 +22,7 @@ pub use crate::store::projection::Pressure;
 mod changes;
 mod checkpoint;
 mod digest;
+mod outcome;
 mod quarantine;
 mod read;
 mod recent;
@@ -379,6 +380,7 @@ pub(crate) fn propose_as_system(
         request_id: mint(),
         actor: "system".to_owned(),
         trace: None,
+        address: None,
         time: now(),
         command,
     };

@@ -4,7 +4,7 @@ mod replay;
 mod verify;
 
 use rempart_api::Timestamp;
-use rempart_api::audit::{AuditEntry, AuditQuery};
+use rempart_api::audit::{AuditEntry, AuditQuery, FieldChange};
 
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output;
@@ -65,11 +65,10 @@ pub(crate) async fn run(session: &Session<'_>, audit: &Audit) -> Result<()> {
         return Box::pin(verify::run(session, tenant, command)).await;
     }
     let mut query = AuditQuery {
-        before: None,
         since: audit.since,
         actor: audit.actor.clone(),
         subject: audit.about.clone(),
-        limit: None,
+        ..AuditQuery::default()
     };
     let (mut entries, mut incomplete) = (Vec::new(), false);
     let wanted = audit.limit as usize;
@@ -102,7 +101,7 @@ pub(crate) async fn run(session: &Session<'_>, audit: &Audit) -> Result<()> {
         return output::value(session.screen, &entries);
     }
     let rows: Vec<Vec<Cell>> = entries.iter().map(row).collect();
-    session.screen.print(&render(session.screen, &["TIME", "WHO", "WHAT", "ABOUT", "RESULT"], &rows))
+    session.screen.print(&render(session.screen, &["TIME", "WHO", "FROM", "WHAT", "ABOUT", "RESULT"], &rows))
 }
 
 fn row(entry: &AuditEntry) -> Vec<Cell> {
@@ -122,17 +121,31 @@ fn row(entry: &AuditEntry) -> Vec<Cell> {
         _ => subject.to_owned(),
     };
     let (result, tone) = match (&entry.reason, entry.accepted) {
-        (_, true) => ("accepted".to_owned(), Tone::Good),
+        (_, true) if entry.fields.is_empty() => ("accepted".to_owned(), Tone::Good),
+        (_, true) => {
+            let fields: Vec<_> = entry.fields.iter().map(describe_change).collect();
+            (format!("accepted: {}", fields.join("; ")), Tone::Good)
+        }
         (Some(why), false) => (format!("refused: {why}"), Tone::Bad),
         (None, false) => ("refused".to_owned(), Tone::Bad),
     };
     vec![
         entry.at.to_string().into(),
         entry.actor.clone().into(),
+        entry.address.map(|address| address.to_string()).unwrap_or_default().into(),
         entry.action.clone().into(),
         subject.into(),
         Cell { text: sanitise(&result), tone },
     ]
+}
+
+fn describe_change(FieldChange { field, from, to, .. }: &FieldChange) -> String {
+    match (from, to) {
+        (Some(from), Some(to)) => format!("{field} from {from} to {to}"),
+        (Some(from), None) => format!("{field} lost {from}"),
+        (None, Some(to)) => format!("{field} got {to}"),
+        (None, None) => format!("{field} changed"),
+    }
 }
 
 #[cfg(test)]

@@ -1,4 +1,6 @@
-//! The model's part of the audit trail: its checkpoints, and what a PUT has changed. That names resources, and never holds values.
+//! The model's part of the audit trail: its checkpoints, and the effects of a PUT. Those name resources; `fields` has the values.
+
+pub(crate) mod fields;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -85,6 +85,7 @@ impl World {
             request_id: Uuid::from_u128(self.id_counter << 64),
             actor: self.actor.clone(),
             trace: None,
+            address: None,
             time: Timestamp::from_unix_ms(self.clock),
             command,
         }

@@ -37,6 +37,7 @@ mod view;
 pub mod workflow;
 
 pub use self::audit::audit_changes;
+pub use self::audit::fields::audit_fields;
 pub use self::core::agents::AgentFeature;
 pub use self::core::answer::{Answer, Outcome, RecordedAnswer};
 pub use self::core::capacity::Allocation;

@@ -53,6 +53,7 @@ pub fn preview_drain(state: &State, host: &str) -> Option<MovePreview> {
                     request_id: uid,
                     actor: "system".to_owned(),
                     trace: None,
+                    address: None,
                     time: drain.since,
                     command: DueMigration::for_drain(subject, spec, target, None).command(uid),
                 };

@@ -57,6 +57,7 @@ impl AuditTrail {
             since_ms: workspace.created_at.unix_ms(),
             tenant: Some(workspace.urn.tenant().to_owned()),
             actor: None,
+            who: None,
             subject: Some(path.clone()),
             limit: MAX_PAGE_SIZE,
         };

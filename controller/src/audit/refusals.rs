@@ -75,6 +75,7 @@ fn flood_of_one_caller_is_limited_and_hides_no_other() {
             subject,
             status: 403,
             reason,
+            address: None,
         });
     }
     let calls = &recorder.0.lock().calls;

@@ -63,6 +63,7 @@ impl Fixture {
             request_id: Uuid::now_v7(),
             actor: "system".into(),
             trace: None,
+            address: None,
             time: now(),
             command: Command::Found(FoundCommand {
                 cluster_id,

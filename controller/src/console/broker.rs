@@ -154,7 +154,7 @@ impl ConsoleBroker {
     /// Builds the caller of a relayed request, whom the relaying replica has just authenticated.
     pub(super) fn authenticated(&self, subject: String) -> Caller {
         let operates = self.service.is_operator(&subject);
-        Caller { subject, proof: Proof::Vouched, operates }
+        Caller { subject, proof: Proof::Vouched, operates, address: None }
     }
 
     /// Records the token's redemption in the log, which also audits it. Never retried: a retry answered from the log would admit the
@@ -165,6 +165,7 @@ impl ConsoleBroker {
             request_id: Uuid::now_v7(),
             actor: caller.subject.clone(),
             trace: None,
+            address: caller.address,
             time: now(),
             command: Command::Redeem(RedeemCommand {
                 token: verified.to_use(),

@@ -11,8 +11,12 @@ fn console_token_binds_subject_target_and_audience() {
     let authority = authority();
     let urn = Urn::in_workspace(Kind::Instance, "acme", "w", "web-1");
     let uid = Uuid::from_u128(5);
-    let alice =
-        Caller { subject: "alice".to_owned(), proof: Proof::Own { issued_unix_s: 7 }, operates: true };
+    let alice = Caller {
+        subject: "alice".to_owned(),
+        proof: Proof::Own { issued_unix_s: 7 },
+        operates: true,
+        address: None,
+    };
     let issue = |lifetime| token::issue(&authority, &alice, &urn, uid, ConsoleKind::Vnc, lifetime).unwrap();
     let (token, expires_at) = issue(TOKEN_LIFETIME);
     let verified = token::verify(&authority, &token).unwrap();

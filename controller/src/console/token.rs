@@ -32,6 +32,9 @@ pub(super) struct ConsoleClaims {
     /// Whether the requester acted as an operator.
     #[serde(default)]
     operates: bool,
+    /// The requester's address, for the audit trail.
+    #[serde(default)]
+    address: Option<std::net::IpAddr>,
 }
 
 /// A verified token. It has not been checked for reuse yet.
@@ -55,6 +58,7 @@ impl VerifiedToken {
             subject: self.subject.clone(),
             proof: self.claims.proof.clone(),
             operates: self.claims.operates,
+            address: self.claims.address,
         }
     }
 
@@ -81,6 +85,7 @@ pub(super) fn issue(
         kind,
         proof: caller.proof.clone(),
         operates: caller.operates,
+        address: caller.address,
     };
     let (token, expires_unix_s) = authority
         .issue_for(TokenAudience::Console, &caller.subject, lifetime, &claims)

@@ -14,7 +14,7 @@ use super::middleware::{HttpRequest, HttpResult, RequestContext, path_parameters
 use super::operate::parameters;
 use super::problem::ApiError;
 use super::{query, state_for};
-use crate::audit::ActivityCursor;
+use crate::audit::{ActivityCursor, AuditReader};
 use crate::service::ServiceError;
 
 /// Path of the audit trail.
@@ -40,9 +40,9 @@ pub(super) async fn list_entries(context: RequestContext, mut request: HttpReque
     let mut query: AuditQuery = parameters(request.uri())?;
     // Earlier entries are about a deleted tenant of the same name.
     query.since = query.since.max(tenant.as_ref().map(|tenant| tenant.created_at));
-    let name = tenant.as_ref().map(|tenant| tenant.urn.name());
-    Ok(axum::Json(context.settings.audit_trail.read(state.applied_index(), name, &query).await?)
-        .into_response())
+    let tenant = tenant.as_ref().map(|tenant| tenant.urn.name());
+    let reader = AuditReader { state: &state, subject: context.subject(), tenant };
+    Ok(axum::Json(context.settings.audit_trail.read(&reader, &query).await?).into_response())
 }
 
 pub(super) async fn show_tree(context: RequestContext, mut request: HttpRequest) -> HttpResult {

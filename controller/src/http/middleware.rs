@@ -8,6 +8,7 @@ use axum::http::{HeaderName, HeaderValue, Method, Uri, header};
 use axum::response::Response;
 use parking_lot::Mutex;
 use rempart_api::assistant::USER_AGENT;
+use rempart_model::{ClusterVersion, RefusedCall};
 use serde::de::DeserializeOwned;
 use tracing::Instrument as _;
 use uuid::Uuid;
@@ -15,6 +16,7 @@ use uuid::Uuid;
 use super::audit::{AssistantCall, RefusedRequest};
 use super::measure::RequestTimer;
 use super::problem::{ApiError, FailureReason, StatusTable};
+use super::proxies::client_address;
 use super::route::RouteForm;
 use super::shares::{Party, Permit, addressed_tenant, hold_during};
 use super::{HttpSettings, Interface};
@@ -47,6 +49,12 @@ impl RequestContext {
         RequestContext { id: Uuid::now_v7(), ..self.clone() }
     }
 
+    /// Returns the client's address, unless a controller of the last release could not read a log entry that has it.
+    pub(super) fn audited_address(&self) -> Option<std::net::IpAddr> {
+        let is_recorded = self.settings.service.cluster_version() >= ClusterVersion::WITH_AUDITED_VALUES;
+        if is_recorded { self.peer } else { None }
+    }
+
     /// Returns the party whose share of this controller the request uses.
     pub(super) fn party(&self) -> Party {
         let subject = self.subject.get().cloned().unwrap_or_default();
@@ -68,6 +76,11 @@ impl RequestContext {
             *permit = Some(shares.request(&party)?);
         }
         Ok(())
+    }
+
+    /// Returns the authenticated caller; empty before the authentication.
+    pub(super) fn subject(&self) -> &str {
+        self.subject.get().map_or("", |subject| subject)
     }
 
     /// Records the authenticated caller.
@@ -100,7 +113,9 @@ where
     // The router sets this on every request; if it is missing, assume the least privileged interface.
     let interface = request.extensions().get().copied().unwrap_or(Interface::Tenants);
     let reads = matches!(*request.method(), Method::GET | Method::HEAD);
-    let peer = request.extensions().get().map(|rempart_daemon::http::PeerAddress(address)| *address);
+    let peer = request.extensions().get().map(|rempart_daemon::http::PeerAddress(address)| {
+        client_address(*address, request.headers(), &settings.trusted_proxies)
+    });
     let (method, uri) = (request.method().clone(), request.uri().clone());
     let context = RequestContext {
         settings: settings.clone(),
@@ -131,7 +146,7 @@ where
             let class = failure.refusal_class();
             let response = failure.into_response(path, statuses);
             if let Some(class) = class {
-                let subject = context.subject.get().map_or("", |subject| subject);
+                let subject = context.subject();
                 let status = response.status().as_u16();
                 let request_id = context.id;
                 let why = response.extensions().get::<FailureReason>().map_or("", |FailureReason(why)| why);
@@ -139,7 +154,9 @@ where
                     RefusedRequest { class, status, request_id, subject, method: method.as_str(), path, why };
                 settings.refusals.record(&refused);
                 if let Some(call) = refused.for_trail(uri.query().unwrap_or_default(), has_token) {
-                    settings.refusal_recorder.record(call);
+                    settings
+                        .refusal_recorder
+                        .record(RefusedCall { address: context.audited_address(), ..call });
                 }
             }
             response

@@ -28,6 +28,7 @@ mod openapi;
 mod operate;
 mod orphans;
 mod problem;
+mod proxies;
 mod query;
 mod recovery;
 mod route;
@@ -117,6 +118,8 @@ pub struct HttpSettings {
     pub statuses: StatusTable,
     /// External base URL, without a trailing slash.
     pub public_url: String,
+    /// The reverse proxies whose `X-Forwarded-For` is believed.
+    pub trusted_proxies: Vec<ipnet::IpNet>,
     /// Directory with the web console's files.
     pub web_dir: PathBuf,
     /// The catalogue of distributions.
@@ -353,7 +356,12 @@ async fn authenticate(context: &RequestContext, headers: &HeaderMap) -> Result<P
 fn caller_of(context: &RequestContext, proven: &Principal) -> Caller {
     let operates =
         context.settings.service.is_operator(&proven.subject) && context.interface != Interface::Tenants;
-    Caller { subject: proven.subject.to_string(), proof: proven.proof.clone(), operates }
+    Caller {
+        subject: proven.subject.to_string(),
+        proof: proven.proof.clone(),
+        operates,
+        address: context.audited_address(),
+    }
 }
 
 /// Makes the call that the current request stands for. A request has only one, because the log answers a repeated id from its record.

@@ -115,6 +115,7 @@ impl Enrolment {
             request_id: Uuid::now_v7(),
             actor: "enrolment".to_owned(),
             trace: None,
+            address: None,
             time: now(),
             command,
         };

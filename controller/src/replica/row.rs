@@ -1,6 +1,6 @@
 //! Builds the Postgres rows for objects, for usage records and for the audit trail.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::Kind;
 use rempart_api::access::{CredentialKind, SecondFactorRule};
@@ -9,9 +9,10 @@ use rempart_api::user::SUBJECT_PREFIX;
 use rempart_model::{
     AccessCommand, ApplyResult, AuditCommand, BatchOrigin, BatchStep, BillingCommand, ClusterVersion,
     Command, Envelope, FailoverStep, MemberEvent, NetworkCommand, Object, RefusedCall, ReplicaIntent,
-    SessionCommand, State, UserEvent, audit_changes,
+    SessionCommand, State, UserEvent, audit_changes, audit_fields,
 };
 
+use super::outcome::RecordedOutcome;
 use super::to_text;
 use crate::store::{AuditRow, ResourceRow, UsageKey, UsageRow};
 
@@ -97,30 +98,35 @@ pub(super) fn audit_rows(
         Command::Access(command) => access_actions(command),
         command => action_of(command).into_iter().collect(),
     };
-    let has_put = actions.iter().any(|(action, _)| *action == "put");
-    let written = applied
-        .changes
-        .iter()
-        .filter(|_| has_put)
-        .filter_map(|change| Some((change.before.as_deref(), change.after.as_deref()?)));
-    let changes: BTreeMap<_, _> =
-        written.map(|(before, after)| (after.urn.to_string(), audit_changes(state, before, after))).collect();
-    let row = |((action, subject), ordinal): ((&str, String), i32)| AuditRow {
-        log_index,
-        ordinal,
-        at_ms,
-        request_id: envelope.request_id,
-        actor: envelope.actor.clone(),
-        action: action.to_owned(),
-        outcome: match (
-            outcome,
-            changes.get(&subject).filter(|changes| action == "put" && !changes.is_empty()),
-        ) {
-            (Ok(_), None) => r#"{"accepted":true}"#.to_owned(),
-            (Ok(_), Some(changes)) => format!(r#"{{"accepted":true,"changes":{}}}"#, to_text(changes)),
-            (Err(refusal), _) => serde_json::json!({ "accepted": false, "refusal": refusal }).to_string(),
-        },
-        subject,
+    let changed: BTreeMap<_, _> = match outcome {
+        Ok(_) if !actions.is_empty() => {
+            applied.changes.iter().map(|change| (change.urn.to_string(), change)).collect()
+        }
+        _ => BTreeMap::new(),
+    };
+    // A workflow and its steps can have the same subject. Its values are in the first of those rows.
+    let mut described = BTreeSet::new();
+    let row = |((action, subject), ordinal): ((&str, String), i32)| {
+        let mut recorded = RecordedOutcome::new(outcome, envelope.address);
+        if let Some(change) = changed.get(&subject) {
+            let (before, after) = (change.before.as_deref(), change.after.as_deref());
+            if let ("put", Some(after)) = (action, after) {
+                recorded.changes = audit_changes(state, before, after);
+            }
+            if described.insert(&change.urn) {
+                recorded.set_fields(&change.urn, audit_fields(state, before, after));
+            }
+        }
+        AuditRow {
+            log_index,
+            ordinal,
+            at_ms,
+            request_id: envelope.request_id,
+            actor: envelope.actor.clone(),
+            action: action.to_owned(),
+            outcome: to_text(&recorded),
+            subject,
+        }
     };
     actions.into_iter().zip(0..).map(row).collect()
 }
@@ -157,11 +163,7 @@ fn rows_about_the_trail(
                 actor: call.actor.clone(),
                 action: call.action.clone(),
                 subject: call.subject.clone(),
-                outcome: format!(
-                    r#"{{"accepted":false,"refusal":{{"detail":{}}},"status":{}}}"#,
-                    to_text(&call.reason),
-                    call.status
-                ),
+                outcome: to_text(&RecordedOutcome::of_refused_call(call)),
             };
             // A request that has reached the log already has its own row.
             calls.iter().filter(|call| state.answer_to(call.request_id).is_none()).zip(0..).map(row).collect()
@@ -184,7 +186,7 @@ fn rows_about_the_trail(
             actor: call.actor.clone(),
             action: call.action.clone(),
             subject: format!("bucket {}: {}", call.bucket, call.account),
-            outcome: r#"{"accepted":true}"#.to_owned(),
+            outcome: to_text(&RecordedOutcome::accepted(call.address)),
         }],
         AuditCommand::Stream(_) => Vec::new(),
     }

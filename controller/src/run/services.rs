@@ -181,6 +181,7 @@ impl Services {
             statuses: settings.status_table,
             relying_party: crate::auth::RelyingParty::at(&public_url),
             public_url,
+            trusted_proxies: settings.trusted_proxies.clone(),
             web_dir: settings.web_dir.clone(),
             distributions: crate::blob::distributions::load(settings.blobs.image_catalogue.as_deref())?,
             self_service: http::SelfService {

@@ -30,6 +30,9 @@ pub struct Caller {
     /// Whether the caller is an operator and used a listener that serves operators.
     #[serde(default)]
     pub operates: bool,
+    /// The client's address, if the cluster version lets the audit trail record it.
+    #[serde(default)]
+    pub address: Option<std::net::IpAddr>,
 }
 
 /// The result of a successful authorisation.

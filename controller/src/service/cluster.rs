@@ -144,7 +144,8 @@ impl Service {
     }
 
     pub(super) async fn call_as_system(&self, call: ClusterCall) -> Result<(), ServiceError> {
-        let caller = Caller { subject: "system".to_owned(), proof: Proof::default(), operates: false };
+        let caller =
+            Caller { subject: "system".to_owned(), proof: Proof::default(), operates: false, address: None };
         let request = ClusterRequest { id: mint(), caller, call };
         Box::pin(self.cluster(request)).await.map(drop)
     }
@@ -278,6 +279,7 @@ impl Service {
             request_id: request.id,
             actor: request.caller.subject.clone(),
             trace: None,
+            address: request.caller.address,
             time: now(),
             command,
         };

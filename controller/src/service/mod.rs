@@ -418,6 +418,7 @@ impl Service {
             actor: request.caller.subject.clone(),
             // Every API request has a trace: the model uses it to record requests.
             trace: Some(traceparent(request.trace.as_deref(), request.id)),
+            address: request.caller.address,
             time: now(),
             command,
         }

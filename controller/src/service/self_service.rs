@@ -54,7 +54,7 @@ impl Service {
     ) -> Result<Option<String>, ServiceError> {
         // The operator has authorised this by enabling self-service.
         let proof = Proof::Vouched.as_of(self.cluster_version());
-        let caller = Caller { subject: user.subject.clone(), proof, operates: true };
+        let caller = Caller { proof, operates: true, ..user.clone() };
         let spec = TenantSpec {
             owners: vec![user.subject.clone()],
             subjects: None,

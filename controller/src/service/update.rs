@@ -149,8 +149,15 @@ fn a_refused_retry_cannot_undo_a_concurrent_write() {
     };
     let apply = |state: &mut State, command| {
         let (request_id, actor) = (mint(), "operator".to_owned());
-        let entry =
-            Envelope { format: ENVELOPE_FORMAT, request_id, actor, trace: None, time: now(), command };
+        let entry = Envelope {
+            format: ENVELOPE_FORMAT,
+            request_id,
+            actor,
+            trace: None,
+            address: None,
+            time: now(),
+            command,
+        };
         state.apply(state.applied_index() + 1, &entry).outcome.is_ok()
     };
     let mut state = State::default();

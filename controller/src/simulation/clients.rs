@@ -412,7 +412,7 @@ impl Client {
             }
         };
         let subject = if operates { "operator" } else { "alice" };
-        let caller = Caller { subject: subject.to_owned(), proof: Proof::default(), operates };
+        let caller = Caller { subject: subject.to_owned(), proof: Proof::default(), operates, address: None };
         let request = Request::new(id, caller, call);
         let acknowledged = ledger.data().acknowledged;
         let reads = reads.then(|| {

@@ -50,7 +50,7 @@ pub use history::AuditHistory;
 pub use rows::{
     AuditRow, Batch, FullState, LazyMark, LoadedRows, LogMark, ResourceRow, Rows, UsageKey, UsageRow, Write,
 };
-pub use search::{AuditSearch, AuditSearchPage};
+pub use search::{ActorSearch, AuditSearch, AuditSearchPage};
 pub use usage::UsageSearch;
 
 use embedded::EmbeddedPostgres;

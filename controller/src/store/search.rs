@@ -24,10 +24,21 @@ pub struct AuditSearch {
     pub tenant: Option<String>,
     /// Exact name of the actor.
     pub actor: Option<String>,
+    /// A wider match of the actor.
+    pub who: Option<ActorSearch>,
     /// Substring of the subject.
     pub subject: Option<String>,
     /// Maximum number of rows returned.
     pub limit: u32,
+}
+
+/// Matches an actor by a part of its name, or by a list.
+#[derive(Debug, Clone)]
+pub struct ActorSearch {
+    /// Substring of the actor, in lower case.
+    pub part: String,
+    /// Further actors that match.
+    pub subjects: Vec<String>,
 }
 
 /// One page of search results.
@@ -91,6 +102,7 @@ impl Store {
         let rows = sqlx::query(
             "SELECT * FROM (SELECT log_index, ordinal, at_ms, request_id, actor, action, subject, outcome::text FROM audit \
              WHERE log_index >= $1 AND log_index < $2 AND at_ms >= $3 AND ($4 IS NULL OR actor = $4) \
+             AND ($8 IS NULL OR strpos(lower(actor), $8) > 0 OR actor = ANY($9)) \
              AND ($5 IS NULL OR strpos(subject, $5) > 0) \
              AND ($6 IS NULL OR (split_part(subject, '/', 3) = 'tenants' AND split_part(subject, '/', 4) = $6)) \
              ORDER BY log_index DESC FETCH FIRST ($7) ROWS WITH TIES) AS page ORDER BY log_index DESC, ordinal DESC",
@@ -102,6 +114,8 @@ impl Store {
         .bind(&search.subject)
         .bind(&search.tenant)
         .bind(i64::from(search.limit))
+        .bind(search.who.as_ref().map(|who| &who.part))
+        .bind(search.who.as_ref().map_or(&[][..], |who| &who.subjects))
         .fetch_all(readers)
         .await
         .map_err(failed())?;

@@ -169,6 +169,7 @@ impl Model {
             request_id: Uuid::now_v7(),
             actor: actor.to_owned(),
             trace: None,
+            address: None,
             time: Timestamp::from_unix_ms(i64::try_from(now).expect("before the year 292 million")),
             command,
         };

@@ -14,6 +14,8 @@ const FOUNDATION: &[&str] = &["Region", "Tenant", "Workspace", "Host", "Instance
 const FOREIGN_KINDS: Exceptions = &[
     // Every tenant may read the source of a shared image.
     ("view", "Image"),
+    // The audit trail has the values of new and deleted resources only if they grant access.
+    ("audit", "Role RoleAssignment SecurityGroupRule"),
     // Indexes, permissions, capacity, deadlines and the versions of later fields.
     (
         "core",

@@ -10,6 +10,7 @@ import { t } from "../locales/activity";
 import type { VerbForms } from "../locales/kind-entry";
 import { kindEntry, kindLabel } from "../locales/kinds";
 import { describeRef, forPeople } from "../messages/present";
+import { ChangedFields } from "./activity-fields";
 
 /** The members whose display names the sentences show. */
 export const KnownMembers = createContext<readonly TenantMember[]>([]);
@@ -41,23 +42,22 @@ const named = (words: string, ref: string) => (
 function Sentence({ entry, change: { action, resource } }: { entry: AuditEntry; change: AuditChange }) {
   const members = useContext(KnownMembers);
   // Display names are neither unique nor verified, so an audit log must also show the subject.
-  const person = (subject: string) => {
-    const name = members.find((member) => member.subject === subject)?.displayName;
-    return name ? `${name} (${subject})` : subject;
-  };
+  const person = (subject: string, name: string | undefined) => (name ? `${name} (${subject})` : subject);
   const purpose = ["redeem", "sign-out"].includes(action) ? entry.subject.split(": ")[0]! : "";
   const ref = refOf(entry);
   const verbs: Partial<Record<string, VerbForms>> = { ...t.verbs, ...(ref && kindEntry(metadataOf(ref).kind)?.verbs?.[language]) };
   const forms = verbs[purpose] ?? verbs[CREATIONS.includes(action) ? "create" : action];
-  const actor = ["system", "enrolment"].includes(entry.actor) ? "Rempart" : person(entry.actor);
+  const actor = ["system", "enrolment"].includes(entry.actor) ? "Rempart" : person(entry.actor, entry.actorName);
   if (!forms) return <div>{t.labelled(actor, `${action} ${forPeople(entry.subject)}`)}</div>;
   const start = `${actor} ${entry.accepted ? t.did(forms[0]) : t.triedTo(forms[1])}`;
-  if (ON_MEMBERS.includes(action))
+  if (ON_MEMBERS.includes(action)) {
+    const member = entry.subject.replace(REF, "");
     return (
       <div title={entry.subject}>
-        {start} <b>{person(entry.subject.replace(REF, ""))}</b>
+        {start} <b>{person(member, members.find(({ subject }) => subject === member)?.displayName)}</b>
       </div>
     );
+  }
   const withObject = (object: string) => named(t.contract(`${start} ${t.theKind(nounOf(object))}`), object);
   const part = /^(?:bucket|key) ([^:]+): /.exec(entry.subject)?.[1];
   // Sign-ins and plans are recorded against the region.
@@ -78,6 +78,7 @@ function Sentences({ entry }: { entry: AuditEntry }) {
       {changes.map((change) => (
         <Sentence key={change.action + change.resource} entry={entry} change={change} />
       ))}
+      <ChangedFields fields={entry.fields} />
     </>
   );
 }

@@ -15,6 +15,7 @@ import { Section } from "../components/section";
 import { Badge } from "../components/state";
 import { RelativeTime } from "../components/values";
 import { ApiMessage } from "../messages";
+import { t as activity } from "../locales/activity";
 import { t } from "../locales/tenant";
 import { KnownMembers, RequestSentences, refOf } from "./activity-sentence";
 
@@ -52,7 +53,16 @@ function Entries({ rows, of, tenant }: { rows: AuditEntry[]; of: string; tenant:
             </>
           ),
         },
-        { title: t.date, number: true, cell: ([{ at }]) => <RelativeTime at={at} /> },
+        {
+          title: t.date,
+          number: true,
+          cell: ([{ at, address }]) => (
+            <div>
+              <RelativeTime at={at} />
+              {address && <small class="caption">{activity.fromAddress(address)}</small>}
+            </div>
+          ),
+        },
       ]}
     />
   );
@@ -62,7 +72,7 @@ function AuditLog({ tenant, title }: { tenant?: string | undefined; title: strin
   const path = `/providers/${SCOPE}${tenant ? `/tenants/${tenant}` : ""}/entries`;
   const tick = useTick();
   const query = useUrl().searchParams;
-  const [subject, actor, before] = ["search", "actor", "before"].map((name) => query.get(name) ?? "") as [string, string, string];
+  const [subject, actor, before, about] = ["search", "actor", "before", "tenant"].map((name) => query.get(name) ?? "");
   const [page, setPage] = useState<AuditPage>();
   const [problem, setProblem] = useState<string>();
   useEffect(() => {
@@ -70,7 +80,9 @@ function AuditLog({ tenant, title }: { tenant?: string | undefined; title: strin
     const parameters = new URLSearchParams({
       limit: "50",
       ...(subject && { subject }),
-      ...(actor && { actor }),
+      // The control plane's own actions are shown under the product's name.
+      ...(actor && (/^rempart$/i.test(actor.trim()) ? { actor: "system" } : { who: actor })),
+      ...(about && { tenant: about }),
       ...(before && { before }),
     });
     get<AuditPage>(`${path}?${parameters}`, controller.signal).then(
@@ -78,7 +90,7 @@ function AuditLog({ tenant, title }: { tenant?: string | undefined; title: strin
       (error: unknown) => controller.signal.aborted || setProblem(errorMessage(error)),
     );
     return () => controller.abort();
-  }, [path, subject, actor, before, tick]);
+  }, [path, subject, actor, before, about, tick]);
   return (
     <>
       <h1>{title}</h1>
@@ -86,6 +98,11 @@ function AuditLog({ tenant, title }: { tenant?: string | undefined; title: strin
         <Search name="search" label={t.filterByResource} hint={t.filterByResource} page="before" />
         <Search name="actor" label={t.filterByUser} hint={t.filterByUser} page="before" />
       </div>
+      {about && !tenant && (
+        <p class="note">
+          {activity.ofTenant(about)} <a href={location.pathname}>{activity.showAllTenants}</a>
+        </p>
+      )}
       <ErrorNotice>{problem}</ErrorNotice>
       {page?.incomplete && <p class="notice busy">{t.auditIncomplete}</p>}
       {page ? (

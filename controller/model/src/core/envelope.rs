@@ -3,6 +3,8 @@
 //! The bytes are JSON: tagged, self-describing and readable in ten years. They are frozen from the first release:
 //! `testdata/golden` holds one entry of every command, and a test reads them all.
 
+use std::net::IpAddr;
+
 use rempart_api::{Timestamp, json};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -25,6 +27,9 @@ pub struct Envelope {
     /// W3C `traceparent` of the request.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub trace: Option<String>,
+    /// The client's address, for the audit trail. Written from cluster version 7 on.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub address: Option<IpAddr>,
     /// The proposer's clock.
     pub time: Timestamp,
     /// The command to apply.

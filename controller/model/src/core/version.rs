@@ -285,6 +285,8 @@ impl ClusterVersion {
     pub(crate) const WITH_WORKSPACE_KEYS: ClusterVersion = ClusterVersion(7);
     /// The first version that can require a second factor, and that records the use of credentials.
     pub const WITH_SECOND_FACTORS: ClusterVersion = ClusterVersion(7);
+    /// The first version whose audit trail has the addresses of clients, and the values that a request has changed.
+    pub const WITH_AUDITED_VALUES: ClusterVersion = ClusterVersion(7);
     /// The first version whose controllers all read a wrapped root key.
     pub const WITH_WRAPPED_ROOT_KEY: ClusterVersion = ClusterVersion(7);
 

@@ -1,5 +1,6 @@
 //! Samples of the commands and the state of the audit trail.
 
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use rempart_api::audit::tree::{AuditCheckpoint, AuditStream, CompactTree};
@@ -23,17 +24,28 @@ fn stream() -> AuditStream {
     }
 }
 
-pub(crate) fn commands() -> [Command; 3] {
-    let refused = RefusedCall {
+fn refused() -> RefusedCall {
+    RefusedCall {
         request_id: uuid(5),
         actor: "bob".into(),
         action: "delete".into(),
         subject: "rempart.tenancy/v1/tenants/t1".into(),
         status: 403,
         reason: "forbidden".into(),
-    };
+        address: None,
+    }
+}
+
+pub(crate) const ADDRESS: Option<IpAddr> = Some(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 7)));
+
+pub(crate) fn commands_with_address() -> [Command; 2] {
+    let refusal = AuditCommand::Refused(vec![RefusedCall { address: ADDRESS, ..refused() }]);
+    [Command::Audit(Box::new(refusal)), bucket(ADDRESS)]
+}
+
+pub(crate) fn commands() -> [Command; 3] {
     [
-        AuditCommand::Refused(vec![refused]),
+        AuditCommand::Refused(vec![refused()]),
         AuditCommand::Checkpoint(checkpoint(), tree()),
         AuditCommand::Stream(stream()),
     ]
@@ -45,7 +57,7 @@ pub(crate) fn core() -> CoreState {
     CoreState { audit: Arc::new(audit), ..CoreState::default() }
 }
 
-pub(crate) fn bucket() -> Command {
+pub(crate) fn bucket(address: Option<IpAddr>) -> Command {
     let call = rempart_model::BucketCall {
         request_id: uuid(5),
         actor: "bob".into(),
@@ -57,6 +69,7 @@ pub(crate) fn bucket() -> Command {
             "assets",
         ),
         bucket: "photos".into(),
+        address,
     };
     Command::Audit(Box::new(AuditCommand::Bucket(call)))
 }

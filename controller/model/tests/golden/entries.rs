@@ -155,6 +155,7 @@ fn envelope(command: Command) -> Envelope {
         request_id: uuid(1),
         actor: "alice@example.eu".into(),
         trace: Some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01".into()),
+        address: None,
         time: time(0),
         command,
     }
@@ -452,12 +453,16 @@ fn samples() -> Vec<Envelope> {
             catalogue: Vec::new(),
             version: Some(ClusterVersion(7)),
         })])
-        .chain([crate::audit::bucket()])
+        .chain([crate::audit::bucket(None)])
         .chain(crate::object_storage::limited_keys())
         .chain([crate::images::encrypted_capture()])
         .chain(crate::workspace_keys::commands())
         .chain(crate::grants::access_commands())
         .map(envelope)
+        .chain(
+            crate::audit::commands_with_address()
+                .map(|command| Envelope { address: crate::audit::ADDRESS, ..envelope(command) }),
+        )
         .collect()
 }
 

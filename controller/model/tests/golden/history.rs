@@ -151,6 +151,7 @@ impl Script {
             request_id: uuid(1000 + number as u128),
             actor: "alice@example.eu".into(),
             trace: None,
+            address: None,
             time: time(number),
             command,
         };

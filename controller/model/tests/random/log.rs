@@ -129,6 +129,7 @@ impl Log {
             request_id: Uuid::from_u128(u128::from(self.next_index()) << 64),
             actor: "alice".into(),
             trace: None,
+            address: None,
             time: self.now(),
             command,
         }

@@ -37,6 +37,7 @@ impl RefusedRequest<'_> {
             subject: truncate(&subject).to_owned(),
             status: self.status,
             reason: self.why.to_owned(),
+            address: None,
         })
     }
 }

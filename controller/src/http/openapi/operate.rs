@@ -50,6 +50,16 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
         ),
         query_parameter("actor", json!({ "type": "string" }), "Only requests made by this subject"),
         query_parameter(
+            "who",
+            json!({ "type": "string" }),
+            "Only requests whose subject or its display name contains this text"
+        ),
+        query_parameter(
+            "tenant",
+            json!({ "type": "string" }),
+            "Only entries about this tenant or its resources"
+        ),
+        query_parameter(
             "subject",
             json!({ "type": "string" }),
             "Only entries about objects whose name contains this text"

@@ -34,7 +34,7 @@ const COLLECTED: Message = message!(
 const UNKNOWN_CODE: &str = "no login is waiting with this code; check the code, or run rempart login again";
 
 async fn ask_leader(context: &RequestContext, call: LoginCall) -> Result<Option<LoginRequest>, ApiError> {
-    let anonymous = Caller { subject: String::new(), proof: Proof::Foreign, operates: false };
+    let anonymous = Caller { subject: String::new(), proof: Proof::Foreign, operates: false, address: None };
     match call_as(context, anonymous, Call::Login(region(&context.settings), call)).await? {
         Reply::Document(found) => serde_json::from_slice(&found.bytes()).map_err(|_| ApiError::internal()),
         _ => Err(ApiError::internal()),
@@ -88,8 +88,12 @@ pub(in crate::http) async fn poll(context: RequestContext, request: HttpRequest)
         ask_leader(&context, LoginCall::Announce(Box::new(login))).await?;
         return Ok(uncached(LoginResult { token: None }));
     };
-    let caller =
-        Caller { subject: session.subject.clone(), proof: Proof::Session { id: login.id }, operates: false };
+    let caller = Caller {
+        subject: session.subject.clone(),
+        proof: Proof::Session { id: login.id },
+        operates: false,
+        address: context.audited_address(),
+    };
     if is_collected {
         // Either the first response was lost, or someone else has the secret. In both cases the session must not remain.
         call_as(&context, caller, Call::Session(region(settings), SessionCommand::End(login.id))).await?;

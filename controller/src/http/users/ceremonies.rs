@@ -190,7 +190,12 @@ async fn register(
         }
         Entitlement::Confirmation(proof, once) => {
             // This is refused if the session has ended since the ceremony began.
-            let caller = Caller { subject: account.principal().subject.to_string(), proof, operates: false };
+            let caller = Caller {
+                subject: account.principal().subject.to_string(),
+                proof,
+                operates: false,
+                address: context.audited_address(),
+            };
             session::redeem(context, caller, "confirmation", once).await?;
             (UserEvent::AddPasskey(passkey), Vec::new())
         }

@@ -51,6 +51,7 @@ fn some_state() -> State {
             request_id: Uuid::from_u128(100 - index as u128),
             actor: "alice".to_owned(),
             trace: None,
+            address: None,
             time: Timestamp::from_unix_ms(1_700_000_000_000),
             command,
         };

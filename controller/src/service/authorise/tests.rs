@@ -262,6 +262,7 @@ fn apply(state: &mut State, index: u64, command: Command) {
         request_id: Uuid::now_v7(),
         actor: OWNER.to_owned(),
         trace: None,
+        address: None,
         time: rempart_api::Timestamp::from_unix_ms(1_800_000_000_000),
         command,
     };
@@ -270,7 +271,12 @@ fn apply(state: &mut State, index: u64, command: Command) {
 }
 
 fn caller_named(subject: &str) -> Caller {
-    Caller { subject: subject.to_owned(), proof: Proof::Foreign, operates: subject == OPERATOR }
+    Caller {
+        subject: subject.to_owned(),
+        proof: Proof::Foreign,
+        operates: subject == OPERATOR,
+        address: None,
+    }
 }
 
 fn is_allowed(state: &State, caller: &str, call: &Call) -> bool {

@@ -42,6 +42,7 @@ fn tenant(name: &str) -> Object {
         request_id: Uuid::now_v7(),
         actor: "system".to_owned(),
         trace: None,
+        address: None,
         time: Timestamp::from_unix_ms(1_800_000_000_000),
         command: Command::Found(founding),
     };

@@ -96,6 +96,7 @@ impl Service {
             action: action.to_owned(),
             account: account.clone(),
             bucket: bucket.to_owned(),
+            address: caller.address,
         };
         if let Err(error) = self.record_audit(AuditCommand::Bucket(call)).await {
             tracing::error!(%request_id, ?error, "failed to add the change of a bucket to the audit trail");

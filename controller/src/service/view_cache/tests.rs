@@ -50,6 +50,7 @@ fn apply(state: &mut State, command: Command) {
         request_id: Uuid::now_v7(),
         actor: "alice".to_owned(),
         trace: None,
+        address: None,
         time: rempart_api::Timestamp::from_unix_ms(1_800_000_000_000),
         command,
     };

@@ -87,6 +87,7 @@ impl ControlPlane {
             request_id: self.mint(),
             actor: "alice".into(),
             trace: None,
+            address: None,
             time,
             command,
         };

@@ -72,6 +72,7 @@ impl World {
             request_id: Uuid::now_v7(),
             actor: "system".to_owned(),
             trace: None,
+            address: None,
             time: Timestamp::from_unix_ms(i64::try_from(self.index).expect("few")),
             command,
         }

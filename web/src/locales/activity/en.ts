@@ -92,5 +92,16 @@ export const activity = {
   contract: (words: string) => words,
   /** Returns what precedes the name of the resource that another one is attached to or detached from. */
   holder: (action: string, noun: string) => `${action === "attach" ? "to" : "from"} ${noun}`,
+  quotaOf: "Quota ·",
+  truth: { yes: "yes", no: "no" },
+  valueFrom: "from",
+  valueTo: "to",
+  valueAdded: "added",
+  valueRemoved: "removed",
+  valuesNotRecorded: "changed; the values are not recorded",
+  furtherChanges: "Further changes are not recorded.",
+  fromAddress: (address: string) => `from ${address}`,
+  ofTenant: (tenant: string) => `Only the entries of tenant ${tenant} are shown.`,
+  showAllTenants: "Show all",
   furtherSteps: (count: number) => (count === 1 ? "1 further step" : `${count} further steps`),
 };

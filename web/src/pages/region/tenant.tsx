@@ -53,7 +53,7 @@ export function TenantDetail({ params: { name = "" } }: { params: Params }) {
             </div>
           </Section>
           <p class="row">
-            <a href={`/region/audit?search=${encodeURIComponent(`tenants/${name}/`)}`}>{t.nav.audit}</a>·
+            <a href={`/region/audit?tenant=${encodeURIComponent(name)}`}>{t.nav.audit}</a>·
             <ResourceLink view={view}>{t.editYaml}</ResourceLink>
           </p>
         </>

@@ -96,7 +96,15 @@ impl Cloud {
         self.state
             .apply(
                 index,
-                &Envelope { format: ENVELOPE_FORMAT, request_id, actor, trace: None, time, command },
+                &Envelope {
+                    format: ENVELOPE_FORMAT,
+                    request_id,
+                    actor,
+                    trace: None,
+                    address: None,
+                    time,
+                    command,
+                },
             )
             .outcome
     }

@@ -65,6 +65,7 @@ fn oldest_answers_are_evicted_and_reported() {
         request_id: Uuid::from_u128(number << 32),
         actor: "alice".into(),
         trace: None,
+        address: None,
         time: Timestamp::from_unix_ms(START),
         command: Command::Delete(missing.clone()),
     };

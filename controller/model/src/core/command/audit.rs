@@ -1,5 +1,7 @@
 //! The commands for the audit trail. Its rows are outside the state, which holds only the progress of signing and streaming them.
 
+use std::net::IpAddr;
+
 use rempart_api::Urn;
 use rempart_api::audit::tree::{AuditCheckpoint, AuditStream, CompactTree};
 use serde::{Deserialize, Serialize};
@@ -35,6 +37,9 @@ pub struct RefusedCall {
     pub status: u16,
     /// The message of the response.
     pub reason: String,
+    /// The client's address. Written from cluster version 7 on.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub address: Option<IpAddr>,
 }
 
 /// The creation or deletion of an S3 bucket, or the start of its purge.
@@ -51,6 +56,9 @@ pub struct BucketCall {
     pub account: Urn,
     /// The bucket's name.
     pub bucket: String,
+    /// The client's address. Written from cluster version 7 on.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub address: Option<IpAddr>,
 }
 
 /// The progress of signing and streaming the audit trail.

@@ -8,7 +8,15 @@ use crate::core::spec::Spec;
 fn envelope(command: Command) -> Envelope {
     let request_id = Uuid::from_u128(1);
     let time = Timestamp::from_unix_ms(0);
-    Envelope { format: ENVELOPE_FORMAT, request_id, actor: "a".into(), trace: None, time, command }
+    Envelope {
+        format: ENVELOPE_FORMAT,
+        request_id,
+        actor: "a".into(),
+        trace: None,
+        address: None,
+        time,
+        command,
+    }
 }
 
 fn delete() -> Envelope {

@@ -66,6 +66,7 @@ impl Fixture {
             request_id: Uuid::from_u128(u128::from(index) << 64),
             actor: "alice".into(),
             trace: None,
+            address: None,
             time: Timestamp::from_unix_ms(1_800_000_000_000),
             command,
         };
