@@ -1,5 +1,6 @@
 //! Records the CLI's output on existing data: JSON fields and exit codes.
 
+use std::collections::BTreeMap;
 use std::process::{Command, Output};
 
 use rempart_api::{Kind, Scope};
@@ -37,6 +38,8 @@ const EXIT_CODE_COMMANDS: &[(&str, &str)] = &[
 struct Recorder {
     cluster: Cluster,
     stored: ReleaseData,
+    /// The token of each subject. Issuing one takes longer than most commands.
+    tokens: BTreeMap<&'static str, String>,
     lines: Lines,
 }
 
@@ -53,7 +56,9 @@ pub(crate) async fn current() -> Lines {
 
 async fn record_with_data(stored: ReleaseData) -> Lines {
     let cluster = Cluster::start_layout(stored.layout().expect("ports"), &[]).await.expect("a cluster");
-    let mut asking = Recorder { cluster, stored, lines: Lines::new() };
+    let tokens =
+        ["operator", "alice"].map(|subject| (subject, cluster.layout.token(subject).expect("a token")));
+    let mut asking = Recorder { cluster, stored, tokens: tokens.into(), lines: Lines::new() };
     for info in Kind::table() {
         let subject = if info.scope == Scope::Global { "operator" } else { "alice" };
         let network = if info.scope == Scope::Network { " --network front" } else { "" };
@@ -74,9 +79,7 @@ impl Recorder {
         let layout = &self.cluster.layout;
         let mut program = Command::new(binary("rempart").expect("it is built"));
         program.args(command.split(' ')).env_clear().env("HOME", self.stored.path("home"));
-        program
-            .env("REMPART_SERVER", layout.url(1))
-            .env("REMPART_TOKEN", layout.token(subject).expect("a token"));
+        program.env("REMPART_SERVER", layout.url(1)).env("REMPART_TOKEN", &self.tokens[subject]);
         program.env("REMPART_TENANT", "acme").env("REMPART_WORKSPACE", "demo");
         program.output().expect("it runs")
     }

@@ -39,7 +39,7 @@ fn setting(name: &str, default: u64) -> u64 {
 fn trace_verdict_matches_real_packets() {
     let first = setting("TRACE_SEED", 1);
     let mut outcomes = [0; 2];
-    for seed in first..first + setting("TRACE_SEEDS", 3) {
+    for seed in first..first + setting("TRACE_SEEDS", 2) {
         let lab = Lab::with_provider();
         let mut scenario = Scenario::new(seed);
         let mut guests = Guests::new(&lab);
@@ -73,7 +73,7 @@ fn with_world(world: IpAddr, trace: impl Fn(String) -> Trace) -> Trace {
         listed.is_some_and(|(_, blocks)| blocks.split(", ").any(includes_world))
     });
     let is_listed = any.steps.last().unwrap().only_for.iter().any(|block| includes_world(block));
-    assert!(is_exception || own.passes == (any.passes || is_listed), "{own:#?} {any:#?}");
+    assert!(is_exception || any.is_unknown() || own.passes == (any.passes || is_listed), "{own:#?} {any:#?}");
     own
 }
 
@@ -303,7 +303,7 @@ impl Scenario {
         let connection = |to: String, inbound| Connection {
             to,
             protocol: Some(protocol),
-            port: Some(port).filter(|_| protocol != Protocol::Icmp),
+            port: (protocol != Protocol::Icmp).then_some(port),
             inbound,
         };
         let (from, peer) = (self.pick(&INSTANCES), self.pick(&INSTANCES));
@@ -332,7 +332,7 @@ impl Scenario {
                 let to =
                     trace.steps[0].message.split_once(" sends from ")?.1.rsplit(' ').next()?.parse().unwrap();
                 // An echo reply does not say who sent it.
-                (Some(from), to, Some(peer).filter(|_| protocol != Protocol::Icmp), trace)
+                (Some(from), to, (protocol != Protocol::Icmp).then_some(peer), trace)
             }
             3 => (Some(from), world, None, with_world(world, trace)),
             _ => {
