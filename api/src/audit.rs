@@ -72,7 +72,7 @@ pub struct AuditEntry {
     pub fields: Vec<FieldChange>,
 }
 
-/// The change of one value. An element that is added to a list has no `from`, and one that is removed has no `to`.
+/// The change of one value. The path of an element that is added to a list, or removed from it, ends with `[]`.
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FieldChange {

@@ -12,7 +12,7 @@ mod tree;
 use std::sync::Arc;
 use std::time::Duration;
 
-use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::hmac;
 use rempart_api::Timestamp;
 use rempart_api::audit::tree::AuditCheckpoint;
 use rempart_api::audit::{AuditChange, AuditPage, AuditQuery, FieldChange};
@@ -20,6 +20,7 @@ use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::pki::Sealer;
 use crate::service::ServiceError;
 use crate::store::{AuditRow, AuditSearch, AuditSearchPage, Store};
 pub use activity::ActivityCursor;
@@ -39,6 +40,8 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct AuditTrail {
     store: Arc<Store>,
     pub(crate) flushed: watch::Receiver<Option<u64>>,
+    /// The key for [`leaf`].
+    pub(crate) values_key: Arc<hmac::Key>,
 }
 
 #[derive(Default, Deserialize)]
@@ -74,8 +77,8 @@ struct StoredRefusal {
 
 impl AuditTrail {
     /// Creates a reader. `flushed` is the last log index stored in Postgres.
-    pub fn new(store: Arc<Store>, flushed: watch::Receiver<Option<u64>>) -> AuditTrail {
-        AuditTrail { store, flushed }
+    pub fn new(store: Arc<Store>, flushed: watch::Receiver<Option<u64>>, sealer: &Sealer) -> AuditTrail {
+        AuditTrail { store, flushed, values_key: Arc::new(sealer.audited_values_key()) }
     }
 
     /// Returns a page of entries that is current as of the reader's state. The caller must have checked permissions.
@@ -119,17 +122,18 @@ impl AuditTrail {
 }
 
 /// Returns a row as its leaf of the Merkle tree, which is also its message to a log server. These bytes are frozen.
-pub(crate) fn leaf(row: &AuditRow) -> String {
+pub(crate) fn leaf(row: &AuditRow, values_key: &hmac::Key) -> String {
     let AuditRow { log_index, ordinal, at_ms, request_id, outcome, .. } = row;
     let [actor, action, subject] =
         [&row.actor, &row.action, &row.subject].map(|text| serde_json::Value::from(text.as_str()));
     let at = Timestamp::from_unix_ms(*at_ms);
-    // Operators and the log server read leaves, so these have only a digest of the values of tenants' resources.
+    // Operators and the log server read leaves, so these have only a digest of the values of tenants' resources. The key and
+    // the request id keep anyone from confirming a guess, also by making the same change in a tenant of their own.
     let outcome = match outcome.split_once(r#","tenantFields":"#) {
         Some((start, values)) => {
             let values = values.strip_suffix('}').unwrap_or(values);
-            let digest = hex::encode(digest(&SHA256, values.as_bytes()));
-            format!(r#"{start},"tenantFieldsSha256":"{digest}"}}"#)
+            let digest = hex::encode(hmac::sign(values_key, format!("{request_id} {values}").as_bytes()));
+            format!(r#"{start},"tenantFieldsDigest":"{digest}"}}"#)
         }
         None => outcome.clone(),
     };
@@ -140,13 +144,14 @@ pub(crate) fn leaf(row: &AuditRow) -> String {
 
 #[test]
 fn bytes_of_a_leaf_are_frozen() {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, b"key");
     let row = AuditRow::marker(7, 1_800_000_000_001, uuid::Uuid::nil(), "put", "é\"\\/\n\u{1}".to_owned());
     let expected = concat!(
         r#"{"index":7,"ordinal":0,"at":"2027-01-15T08:00:00.001Z","requestId":"00000000-0000-0000-0000-000000000000","#,
         r#""actor":"system","action":"put","subject":"é\"\\/\n\u0001","outcome":{"accepted":true}}"#
     );
-    assert_eq!(leaf(&row), expected);
+    assert_eq!(leaf(&row, &key), expected);
     let row = AuditRow { outcome: r#"{"accepted":true,"tenantFields":[]}"#.to_owned(), ..row };
-    let end = r#"{"accepted":true,"tenantFieldsSha256":"4f53cda18c2baa0c0354bb5f9a3ecbe5ed12ab4d8e11ba873c2f11161202b945"}}"#;
-    assert!(leaf(&row).ends_with(end), "{}", leaf(&row));
+    let end = r#"{"accepted":true,"tenantFieldsDigest":"e9f212880a7cb46614f9c1441554bcf5341304295d2edf967cfcb08dcce462e5"}}"#;
+    assert!(leaf(&row, &key).ends_with(end), "{}", leaf(&row, &key));
 }

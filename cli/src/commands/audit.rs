@@ -140,11 +140,13 @@ fn row(entry: &AuditEntry) -> Vec<Cell> {
 }
 
 fn describe_change(FieldChange { field, from, to, .. }: &FieldChange) -> String {
-    match (from, to) {
-        (Some(from), Some(to)) => format!("{field} from {from} to {to}"),
-        (Some(from), None) => format!("{field} lost {from}"),
-        (None, Some(to)) => format!("{field} got {to}"),
-        (None, None) => format!("{field} changed"),
+    match (field.strip_suffix("[]"), from, to) {
+        (Some(list), Some(from), _) => format!("removed {from} from {list}"),
+        (Some(list), _, Some(to)) => format!("added {to} to {list}"),
+        (_, Some(from), Some(to)) => format!("changed {field} from {from} to {to}"),
+        (_, Some(from), None) => format!("cleared {field}, which was {from}"),
+        (_, None, Some(to)) => format!("set {field} to {to}"),
+        (_, None, None) => format!("changed {field}"),
     }
 }
 

@@ -57,11 +57,13 @@ impl AuditReader<'_> {
     fn entry(&self, row: AuditRow, members: &BTreeMap<String, String>) -> AuditEntry {
         let mut outcome = StoredOutcome::of(&row);
         let at = Timestamp::from_unix_ms(row.at_ms);
-        // A stranger whose request was refused stays unnamed, and an account of a reused name has not made the earlier requests.
+        // The event of an account is in the trail of every tenant that names that account.
+        let has_acted_inside = outcome.accepted && !row.subject.starts_with(SUBJECT_PREFIX);
+        // Strangers stay unnamed, and an account of a reused name has not made the earlier requests.
         let actor_name = match self.state.user_of(&row.actor) {
             Some(account) if account.created_at > at => None,
             _ if members.contains_key(&row.actor) => members.get(&row.actor).cloned(),
-            Some(account) if outcome.accepted || self.tenant.is_none() => account.display_name(),
+            Some(account) if has_acted_inside || self.tenant.is_none() => account.display_name(),
             _ => None,
         };
         let may_read = |urn: Urn| {

@@ -115,7 +115,7 @@ impl AuditTree {
             }
             for row in page.rows.iter().filter(|row| is_leaf(row)) {
                 first_index.get_or_insert(row.log_index.unsigned_abs());
-                tree.push(Hash::of_leaf(&leaf(row)));
+                tree.push(Hash::of_leaf(&leaf(row, &self.trail.values_key)));
             }
             from = page.complete_to + 1;
         }
@@ -188,7 +188,7 @@ impl AuditTree {
                 checkpoint: checkpoint_in(row),
                 ..TreeItem::default()
             };
-            match is_leaf(row).then(|| leaf(row)) {
+            match is_leaf(row).then(|| leaf(row, &self.trail.values_key)) {
                 Some(leaf) if tenant.is_none_or(|tenant| is_about(row, tenant)) => item.leaf = Some(leaf),
                 leaf => item.hash = leaf.map(|leaf| Hash::of_leaf(&leaf).to_string()),
             }

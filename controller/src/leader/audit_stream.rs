@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use aws_lc_rs::hmac;
 use rempart_api::Timestamp;
 use rempart_api::audit::tree::AuditStream;
 use rempart_model::{AuditCommand, CoreState};
@@ -107,14 +108,14 @@ impl LogServer {
         Ok(LogServer { url, tls: Arc::new(config).into() })
     }
 
-    async fn send(&self, core: &CoreState, rows: &[AuditRow]) -> io::Result<()> {
+    async fn send(&self, core: &CoreState, rows: &[AuditRow], values_key: &hmac::Key) -> io::Result<()> {
         // A restore reuses log indexes, so the process id of each message is the incarnation.
         let (mut frames, CoreState { region, incarnation, .. }) = (String::new(), core);
         for row in rows {
             let message = format!(
                 "<{PRIORITY}>1 {} {region} rempart {incarnation} audit - {}",
                 Timestamp::from_unix_ms(row.at_ms),
-                leaf(row)
+                leaf(row, values_key)
             );
             let _ = write!(frames, "{} {message}", message.len());
         }
@@ -188,7 +189,9 @@ impl AuditTrail {
         if let Some(server) = server.filter(|_| from <= last) {
             let page = self.rows(from, last, BATCH_ROWS).await?;
             if !page.rows.is_empty() {
-                let sent = timeout(SEND_TIMEOUT, Box::pin(server.send(state.core(), &page.rows))).await;
+                let sent =
+                    timeout(SEND_TIMEOUT, Box::pin(server.send(state.core(), &page.rows, &self.values_key)))
+                        .await;
                 match sent.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
                     Ok(()) => stream.sent_before = page.complete_to + 1,
                     Err(error) => (stream.error, pause) = (Some(error.to_string()), RETRY_PAUSE),

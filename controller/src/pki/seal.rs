@@ -47,6 +47,7 @@ pub struct Sealer {
     passwords: hmac::Key,
     tpms: hmac::Key,
     s3_keys: hmac::Key,
+    audited_values: hmac::Key,
     checkpoints: [u8; ROOT_BYTES],
     recovery: [u8; ROOT_BYTES],
 }
@@ -103,6 +104,7 @@ impl Sealer {
                 passwords: hmac::Key::new(hmac::HMAC_SHA256, &derived("initial passwords")?),
                 tpms: hmac::Key::new(hmac::HMAC_SHA256, &derived("TPM states")?),
                 s3_keys: hmac::Key::new(hmac::HMAC_SHA256, &derived("S3 secret keys")?),
+                audited_values: hmac::Key::new(hmac::HMAC_SHA256, &derived("audited values")?),
                 checkpoints: derived("audit checkpoints")?,
                 recovery: derived("recovery key")?,
             })
@@ -141,6 +143,11 @@ impl Sealer {
     /// Returns the seed of the key that signs the checkpoints of the audit trail.
     pub fn checkpoint_seed(&self) -> &[u8; ROOT_BYTES] {
         &self.checkpoints
+    }
+
+    /// Returns the key under which the audit trail's leaves have the digests of tenants' values.
+    pub fn audited_values_key(&self) -> hmac::Key {
+        self.audited_values.clone()
     }
 
     /// Returns the key in the recovery kit, which decrypts the backups of the control plane in the backup targets.

@@ -54,7 +54,7 @@ pub(super) fn audit_rows(
 ) -> Vec<AuditRow> {
     let (outcome, at_ms) = (&applied.outcome, state.core().clock.unix_ms());
     let log_index = i64::try_from(index).unwrap_or(i64::MAX);
-    let actions: Vec<(&str, String)> = match &envelope.command {
+    let mut actions: Vec<(&str, String)> = match &envelope.command {
         Command::Audit(command) if outcome.is_ok() => {
             return rows_about_the_trail(log_index, envelope, command, state);
         }
@@ -98,6 +98,10 @@ pub(super) fn audit_rows(
         Command::Access(command) => access_actions(command),
         command => action_of(command).into_iter().collect(),
     };
+    if !actions.is_empty() && state.core().version >= ClusterVersion::WITH_AUDITED_VALUES {
+        let revocations = further_grant_changes(&actions, applied);
+        actions.extend(revocations);
+    }
     let changed: BTreeMap<_, _> = match outcome {
         Ok(_) if !actions.is_empty() => {
             applied.changes.iter().map(|change| (change.urn.to_string(), change)).collect()
@@ -107,7 +111,9 @@ pub(super) fn audit_rows(
     // A workflow and its steps can have the same subject. Its values are in the first of those rows.
     let mut described = BTreeSet::new();
     let row = |((action, subject), ordinal): ((&str, String), i32)| {
-        let mut recorded = RecordedOutcome::new(outcome, envelope.address);
+        // A tenant gets the copies of an account's event merely by naming that account, and must not learn where its person is.
+        let is_copy = matches!(envelope.command, Command::User(_)) && ordinal > 0;
+        let mut recorded = RecordedOutcome::new(outcome, envelope.address.filter(|_| !is_copy));
         if let Some(change) = changed.get(&subject) {
             let (before, after) = (change.before.as_deref(), change.after.as_deref());
             if let ("put", Some(after)) = (action, after) {
@@ -129,6 +135,19 @@ pub(super) fn audit_rows(
         }
     };
     actions.into_iter().zip(0..).map(row).collect()
+}
+
+/// Returns the actions for the roles and assignments that a request has changed without naming them, as the deletion of a workspace does.
+fn further_grant_changes(actions: &[(&str, String)], applied: &ApplyResult) -> Vec<(&'static str, String)> {
+    let grants = applied
+        .changes
+        .iter()
+        .filter(|change| matches!(change.urn.kind(), Kind::Role | Kind::RoleAssignment));
+    let changed = grants.filter_map(|change| match (change.before.as_ref()?, &change.after) {
+        (_, None) => Some(("delete", change.urn.to_string())),
+        (before, Some(after)) => (before.spec != after.spec).then(|| ("put", change.urn.to_string())),
+    });
+    changed.filter(|(_, subject)| actions.iter().all(|(_, named)| named != subject)).collect()
 }
 
 /// Returns the subject of a step of a batch.

@@ -151,7 +151,7 @@ impl Services {
             projection.flushed(),
             (cluster_dir.clone(), keys.sealer.clone()),
         );
-        let audit_trail = AuditTrail::new(store.clone(), projection.flushed());
+        let audit_trail = AuditTrail::new(store.clone(), projection.flushed(), &keys.sealer);
         let http = Arc::new(http::HttpSettings {
             authenticator: authenticator.clone(),
             service: service.clone(),

@@ -9,17 +9,18 @@ import { fields as LABELS } from "../messages/fields";
 
 /** Returns the label of a field in the forms, or else its path in the API. */
 function labelOf(field: string): string {
-  const path = field.replace(/^spec\./, "");
+  const path = field.replace(/^spec\.|\[\]$/g, "");
   const item = QUOTA_ITEMS.find(({ name }) => [`quota.${name}`, `extendedQuota.${name}`].includes(path));
   if (item) return `${t.quotaOf} ${quotaLabel(item.name)}`;
   return Object.hasOwn(LABELS[language] ?? {}, path) ? LABELS[language]![path]! : path;
 }
 
-function Values({ from, to, hidden }: FieldChange) {
+function Values({ field, from, to, hidden }: FieldChange) {
   if (hidden) return <>{t.valuesNotRecorded}</>;
   const code = (value: string | undefined) => <code>{value === "true" ? t.truth.yes : value === "false" ? t.truth.no : value}</code>;
-  if (from === undefined) return <>{t.valueAdded} {code(to)}</>;
-  if (to === undefined) return <>{t.valueRemoved} {code(from)}</>;
+  const isElement = field.endsWith("[]");
+  if (from === undefined) return <>{isElement ? t.valueAdded : t.valueSet} {code(to)}</>;
+  if (to === undefined) return <>{isElement ? t.valueRemoved : t.valueCleared} {code(from)}</>;
   return <>{t.valueFrom} {code(from)} {t.valueTo} {code(to)}</>;
 }
 

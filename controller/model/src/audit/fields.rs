@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use rempart_api::Kind;
 use rempart_api::audit::FieldChange;
+use rempart_api::workflow::REPLACES_ANNOTATION;
 use serde_json::{Value, json};
 
 use crate::core::object::Object;
@@ -25,7 +26,9 @@ pub fn audit_fields(state: &State, before: Option<&Object>, after: Option<&Objec
     let is_alive = |object: &&Object| !object.is_deleting();
     let (before, after) = (before.filter(is_alive), after.filter(is_alive));
     let is_recorded = match (before, after) {
-        (Some(old), Some(new)) => old.resource_version != new.resource_version,
+        (Some(old), Some(new)) => old.resource_version != new.resource_version || old.spec != new.spec,
+        // The volume that replaces another is the only record of a rebuild's image.
+        (None, Some(new)) if new.annotations.contains_key(REPLACES_ANNOTATION) => true,
         (Some(only), None) | (None, Some(only)) => GRANTING.contains(&only.urn.kind()),
         (None, None) => false,
     };
@@ -69,7 +72,7 @@ impl Comparison {
         }
         if self.is_hidden(path) {
             self.changes.push(FieldChange { field: shortened(path), hidden: true, ..FieldChange::default() });
-        } else if is_reference(old) || is_reference(new) {
+        } else if (is_reference(old) || is_reference(new)) && !is_users_map(path) {
             self.record(path, text(old), text(new));
         } else if old.is_object() || new.is_object() {
             let keys: BTreeSet<_> =
@@ -100,6 +103,7 @@ impl Comparison {
         if in_old == in_new {
             return self.record(path, Some(old.join(", ")), Some(new.join(", ")));
         }
+        let path = &format!("{path}[]");
         for removed in in_old.difference(&in_new) {
             self.record(path, Some((*removed).clone()), None);
         }
@@ -122,6 +126,11 @@ impl Comparison {
             self.changes.push(FieldChange { field: shortened(path), from, to, hidden: false });
         }
     }
+}
+
+/// Returns whether users choose the keys at this path, so that one called `resource` makes no reference.
+fn is_users_map(path: &str) -> bool {
+    !path.starts_with("spec.") || path.ends_with("annotations")
 }
 
 fn is_reference(value: &Value) -> bool {

@@ -98,6 +98,8 @@ export const activity = {
   valueTo: "to",
   valueAdded: "added",
   valueRemoved: "removed",
+  valueSet: "set to",
+  valueCleared: "cleared; it was",
   valuesNotRecorded: "changed; the values are not recorded",
   furtherChanges: "Further changes are not recorded.",
   fromAddress: (address: string) => `from ${address}`,

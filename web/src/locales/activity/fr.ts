@@ -100,6 +100,8 @@ export const activity: typeof en = {
   valueTo: "à",
   valueAdded: "ajout de",
   valueRemoved: "retrait de",
+  valueSet: "nouvelle valeur",
+  valueCleared: "valeur effacée, auparavant",
   valuesNotRecorded: "modification ; les valeurs ne sont pas enregistrées",
   furtherChanges: "Les autres modifications ne sont pas enregistrées.",
   fromAddress: (address) => `depuis ${address}`,

@@ -26,7 +26,7 @@ fn changes_of_a_tenant_are_named_with_their_values_from_version_7() {
     let spec = json!({"owners": ["bob", "eve"], "suspended": true});
     assert_eq!(
         put(&mut world, &tenant, spec.clone())[..3],
-        ["spec.owners ada > ", "spec.owners  > bob", "spec.owners  > eve"]
+        ["spec.owners[] ada > ", "spec.owners[]  > bob", "spec.owners[]  > eve"]
     );
     assert!(put(&mut world, &tenant, spec).is_empty());
     let spec = json!({"owners": ["bob", "zoé"], "suspended": true});
@@ -38,11 +38,11 @@ fn rules_are_recorded_from_creation_to_deletion_within_bounds() {
     let (mut world, group) = (World::hostless(), in_workspace(Kind::SecurityGroup, "g"));
     let rule =
         |port: u16| json!({"direction": "ingress", "ports": {"from": port}, "annotations": {"a": "canary"}});
-    let added = "spec.rules  > direction: ingress, ports: {from: 80}";
+    let added = "spec.rules[]  > direction: ingress, ports: {from: 80}";
     assert_eq!(put(&mut world, &group, json!({"rules": [rule(80)]})), [added]);
     assert_eq!(put(&mut world, &group, json!({"rules": [rule(81)]})), ["spec.rules[0].ports.from 80 > 81"]);
     let removed = described(audit_fields(&world.state, Some(world.get(&group)), None));
-    assert_eq!(removed, ["spec.rules direction: ingress, ports: {from: 81} > "]);
+    assert_eq!(removed, ["spec.rules[] direction: ingress, ports: {from: 81} > "]);
     let many = put(&mut world, &group, json!({"rules": Vec::from_iter((1..100).map(rule))}));
     assert_eq!((many.len(), many[MAX_FIELDS].as_str()), (MAX_FIELDS + 1, "...  > "));
 }
@@ -67,5 +67,16 @@ fn digests_of_api_keys_are_left_out() {
     let key = |digest| json!([{"name": "app", "sha256": digest}]);
     comparison.compare("spec.apiKeys", &Value::Null, &key("canary"));
     comparison.compare("spec.apiKeys", &key("canary"), &key("other canary"));
-    assert_eq!(described(comparison.changes), ["spec.apiKeys  > name: app", "spec.apiKeys[0].sha256 hidden"]);
+    assert_eq!(
+        described(comparison.changes),
+        ["spec.apiKeys[]  > name: app", "spec.apiKeys[0].sha256 hidden"]
+    );
+}
+
+#[test]
+fn annotation_that_looks_like_a_reference_stays_hidden() {
+    let mut comparison = Comparison { secrets: Vec::new(), changes: Vec::new() };
+    let [old, new] = [json!({"resource": "canary"}), json!({"resource": "canary", "password": "canary"})];
+    comparison.compare("", &json!({"annotations": old}), &json!({"annotations": new}));
+    assert_eq!(described(comparison.changes), ["annotations.password hidden"]);
 }
