@@ -80,8 +80,8 @@ pub struct TraceStep {
     #[serde(rename = "messageId", skip_serializing_if = "Option::is_none", default)]
     pub message_id: Option<MessageId>,
     /// In the last step of a trace for any external address: the CIDR blocks for which the connection passes, if it passes only for some.
-    #[serde(rename = "onlyFor", skip_serializing_if = "Vec::is_empty", default)]
-    pub only_for: Vec<String>,
+    #[serde(rename = "onlyFor", skip_serializing_if = "<[String]>::is_empty", default)]
+    pub only_for: Box<[String]>,
 }
 
 impl Trace {

@@ -34,6 +34,9 @@ pub use balancer::trace_to_balancer;
 use filter::Traffic;
 pub use local_source::trace_from_neighbour;
 
+/// The most public addresses of an instance that an inbound trace tries. Any other can be named as the destination.
+const MAX_TRACED_ADDRESSES: usize = 8;
+
 /// Traces a connection from `instance`, or to it if the connection is inbound.
 ///
 /// # Errors
@@ -122,7 +125,8 @@ fn trace_inbound(state: &State, instance: &Object, connection: &Connection, sour
         let public = address(resource).filter(|public| public.is_ipv4() == source.is_ipv4())?;
         Some(trace_entry(state, connection, resource, [source, public]))
     });
-    let traces = traces.chain(bridged::trace_inbound(state, instance, connection, source));
+    let traces =
+        traces.take(MAX_TRACED_ADDRESSES).chain(bridged::trace_inbound(state, instance, connection, source));
     let direct = traces.min_by_key(|trace| (!trace.passes, !trace.is_restricted(), !trace.is_unknown()));
     let prefers_route = direct.is_none() || !(source.is_unspecified() || is_public(source));
     prefers_route
@@ -161,7 +165,7 @@ fn blocked(resource: Option<&Urn>, message: Message) -> TraceStep {
         reference: resource.map(Urn::to_string),
         message: message.to_string(),
         message_id: message.id(),
-        only_for: Vec::new(),
+        only_for: Box::default(),
     }
 }
 

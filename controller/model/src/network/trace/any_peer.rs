@@ -16,6 +16,9 @@ use crate::network::policy::{NOT_UNICAST, is_public, non_public_blocks};
 /// The most blocks that are examined. Each takes time in proportion to the size of the network.
 const MAX_BLOCKS: usize = 32;
 
+/// The number of rules, blocks and NICs after whose evaluation no further block is examined.
+const MAX_WORK: usize = 200_000;
+
 /// Addresses that are reserved for documentation. They represent a block that contains them, because they appear in messages.
 const EXAMPLES: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1))];
@@ -24,9 +27,15 @@ const EXAMPLES: [IpAddr; 2] =
 #[derive(Default)]
 pub(super) struct PeerBlocks {
     /// The blocks of the rules and routes along the path.
-    pub(super) listed: BTreeSet<CidrBlock>,
+    listed: BTreeSet<CidrBlock>,
+    /// Those of the routes.
+    routed: BTreeSet<CidrBlock>,
     /// The blocks in which no external peer can be.
     pub(super) excluded: Vec<CidrBlock>,
+    /// The address that is being traced.
+    current: Option<IpAddr>,
+    /// The number of rules, blocks and NICs that the traces have evaluated.
+    pub(super) work: usize,
 }
 
 impl PeerBlocks {
@@ -47,9 +56,17 @@ impl PeerBlocks {
         EXAMPLES.into_iter().chain(numbers).find(|address| self.innermost(*address) == Some(block))
     }
 
-    /// Adds the blocks of one rule, unless they include every external address and so distinguish none.
+    pub(super) fn add_route(&mut self, destination: CidrBlock) {
+        self.work += 1;
+        self.listed.insert(destination);
+        self.routed.insert(destination);
+    }
+
+    /// Adds the blocks of a rule that is applied to `peer`, unless they include every external address and so distinguish none.
     pub(super) fn add_rule(&mut self, blocks: &[CidrBlock], peer: IpAddr) {
-        if CidrBlock::everything_like(peer).first_outside(blocks.iter().chain(&self.excluded)).is_some() {
+        let uncovered =
+            || CidrBlock::everything_like(peer).first_outside(blocks.iter().chain(&self.excluded));
+        if self.current == Some(peer) && uncovered().is_some() {
             self.listed.extend(blocks);
         }
     }
@@ -72,14 +89,19 @@ impl<'a> Tracer<'a> {
         let everything = CidrBlock::everything_like(peer);
         let excluded =
             if reached.is_none_or(is_public) { non_public_blocks().collect() } else { NOT_UNICAST.to_vec() };
-        let mut peers = PeerBlocks { listed: BTreeSet::from([everything]), excluded };
+        let mut peers =
+            PeerBlocks { listed: BTreeSet::from([everything]), excluded, ..PeerBlocks::default() };
         let mut traces: Vec<(IpAddr, Trace)> = Vec::new();
         let mut empty = BTreeSet::new();
         let mut is_complete = false;
         for _ in 0..=MAX_BLOCKS {
             let traced: BTreeSet<_> = traces.iter().filter_map(|(peer, _)| peers.innermost(*peer)).collect();
+            // Rules only allow, so if the unlisted addresses pass, only a route can make an exception.
+            let is_open =
+                traces.iter().any(|(peer, trace)| trace.passes && peers.innermost(*peer) == Some(everything));
             let is_due = |block: &&CidrBlock| {
                 everything.contains(block)
+                    && (!is_open || peers.routed.contains(*block))
                     && !traced.contains(*block)
                     && !empty.contains(*block)
                     && !peers.excluded.iter().any(|excluded| excluded.contains(block))
@@ -88,10 +110,14 @@ impl<'a> Tracer<'a> {
                 is_complete = true;
                 break;
             };
+            if peers.work > MAX_WORK {
+                break;
+            }
             let Some(peer) = peers.representative(block) else {
                 empty.insert(block);
                 continue;
             };
+            peers.current = Some(peer);
             let trace = Tracer::follow(state, connection, |path| {
                 path.peers = Some(std::mem::take(&mut peers));
                 let result = walk(path, peer);
@@ -112,12 +138,28 @@ fn combine(mut traces: Vec<(CidrBlock, Trace)>, is_complete: bool) -> Option<Tra
     traces.sort_by_key(|(block, _)| *block);
     traces.dedup_by_key(|(block, _)| *block);
     let (open, closed): (Vec<_>, Vec<_>) = traces.into_iter().partition(|(_, trace)| trace.passes);
-    let Some((first, trace)) = open.first() else {
-        // The trace that got furthest names the obstacle which remains for the listed addresses.
-        let traces = closed.into_iter().map(|(_, trace)| trace);
-        return traces.min_by_key(|trace| (!trace.is_unknown(), std::cmp::Reverse(trace.steps.len())));
+    let undecided = |mut trace: Trace| {
+        let why = message!(
+            "trace.too-many-blocks",
+            "unknown: the rules and routes distinguish too many external addresses to check them all; trace a single address"
+        );
+        trace.steps.push(blocked(None, why));
+        Trace { passes: false, ..trace }
     };
-    let mut trace = trace.clone();
+    // The trace that got furthest names the obstacle which remains for the listed addresses.
+    let furthest = closed.iter().map(|(_, trace)| trace);
+    let furthest = furthest.min_by_key(|trace| (!trace.is_unknown(), std::cmp::Reverse(trace.steps.len())));
+    let (first, mut trace) = match (open.first(), furthest) {
+        (Some((first, trace)), _) if first.length == 0 && !is_complete => {
+            return Some(undecided(trace.clone()));
+        }
+        (Some((first, _)), Some(other)) if first.length > 0 && other.is_unknown() => {
+            return Some(other.clone());
+        }
+        (Some((first, trace)), _) => (first, trace.clone()),
+        (None, _) if is_complete => return furthest.cloned(),
+        (None, _) => return furthest.cloned().map(undecided),
+    };
     let is_exception = |block: &CidrBlock| open.iter().any(|(outer, _)| outer.contains(block));
     let exceptions: Vec<_> = closed.iter().map(|(block, _)| *block).filter(is_exception).collect();
     if !exceptions.is_empty() {
@@ -128,7 +170,7 @@ fn combine(mut traces: Vec<(CidrBlock, Trace)>, is_complete: bool) -> Option<Tra
         );
         trace.steps.push(TraceStep { passes: true, ..blocked(None, why) });
     }
-    if first.length > 0 && !closed.is_empty() {
+    if first.length > 0 && !(closed.is_empty() && is_complete) {
         let blocks: Vec<_> = open.iter().map(|(block, _)| *block).collect();
         let why = message!(
             "trace.only-listed",

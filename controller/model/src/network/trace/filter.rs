@@ -137,6 +137,14 @@ impl Tracer<'_> {
         let way = if direction == Direction::Egress { "from" } else { "to" };
         let balancers = self.state.balancers_in(network);
         let groups = self.state.groups(own.iter().collect(), members, &balancers, &self.blocks(network));
+        if let Some(peers) = &mut self.peers {
+            let size = |rule: &DesiredRule| match &rule.peers {
+                Peers::Any => 1,
+                Peers::Listed { blocks, .. } => 1 + blocks.len(),
+            };
+            peers.work +=
+                members.len() + groups.iter().flat_map(|group| &group.rules).map(size).sum::<usize>();
+        }
         let (mut allowing, mut open) = (Vec::new(), Vec::new());
         // An unspecified peer is the unknown address of a host that translates the connection.
         let mut may_admit_host = false;

@@ -152,7 +152,7 @@ impl Tracer<'_> {
         let Some(peers) = &mut self.peers else { return };
         let routers = Routers::of(state, network, &[]);
         for subnet in state.collection(&collection_in(network, Kind::Subnet)) {
-            peers.listed.extend(routers.routes_of(subnet).into_iter().map(|(destination, _)| destination));
+            routers.routes_of(subnet).into_iter().for_each(|(destination, _)| peers.add_route(destination));
         }
         peers.excluded.extend(own_blocks);
     }

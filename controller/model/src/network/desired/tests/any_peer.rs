@@ -64,9 +64,19 @@ fn trace_for_any_address_follows_narrow_routes_and_reports_a_stopped_guest() {
 #[test]
 fn trace_for_any_address_examines_a_bounded_number_of_blocks() {
     let peers: Vec<String> = (1..=100).map(|host| format!("198.51.100.{host}")).collect();
-    let world = allowing(&peers.iter().map(String::as_str).collect::<Vec<_>>());
+    let mut world = allowing(&peers.iter().map(String::as_str).collect::<Vec<_>>());
     let last = traced(&world, "0.0.0.0", "one", Some(80)).steps.pop().unwrap();
     assert!(last.only_for.len() == 32 && last.message.ends_with(", ..."), "{last:?}");
+    let routes =
+        [json!({"destinationCidrBlock": "198.51.100.100/32", "targetRef": "internet-gateways/gate"})];
+    world.updated(&in_net(Kind::RouteTable, "rt"), json!({"routes": routes}));
+    assert_ends(
+        traced(&world, "one", "0.0.0.0", Some(80)),
+        "unknown: the rules and routes distinguish too many",
+    );
+
+    let world = allowing(&peers.iter().map(String::as_str).chain(["0.0.0.0/0"]).collect::<Vec<_>>());
+    assert_eq!(verdict(&traced(&world, "0.0.0.0", "one", Some(80))), "all");
 }
 
 #[test]
