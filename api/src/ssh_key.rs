@@ -117,6 +117,17 @@ pub fn check_authorized_keys(text: &str) -> Result<(), InvalidPublicKey> {
     })
 }
 
+/// Returns `text` without the lines that [`check_authorized_keys`] refuses; `None` if no key remains.
+///
+/// Earlier releases accepted damaged keys. They let nobody in, and must not prevent a restore or an import.
+pub fn without_damaged_keys(text: &str) -> Option<String> {
+    if check_authorized_keys(text).is_ok() {
+        return Some(text.to_owned());
+    }
+    let usable: Vec<_> = public_keys(text).filter(|line| check_authorized_keys(line).is_ok()).collect();
+    (!usable.is_empty()).then(|| usable.join("\n"))
+}
+
 /// Checks the structure of a key in the SSH wire format. Whether a point is on its curve is left to the guest.
 fn check_blob(key_type: &str, blob: &[u8]) -> Result<(), InvalidPublicKey> {
     let all = wire_fields(blob).unwrap_or_default();

@@ -104,3 +104,10 @@ fn anything_but_one_intact_key_is_refused() {
     }
     assert!(spec(&format!("{ED25519}{}", "é".repeat(4096 - ED25519.len()))).fingerprint().is_ok());
 }
+
+#[test]
+fn damaged_line_does_not_take_the_other_keys_with_it() {
+    let whole = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFUYsjtp/vux/gUEXjD7xRZgXnpaoGj4bQKWZmUvs7B1";
+    assert_eq!(without_damaged_keys(&format!("{}\n{whole}", &whole[..40])).as_deref(), Some(whole));
+    assert_eq!(without_damaged_keys(&whole[..40]), None);
+}

@@ -27,6 +27,7 @@ use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::{ResourceView, Urn};
 use serde_json::{Value, json};
 
+use crate::commands::change::modify;
 use crate::commands::export::manifest;
 use crate::commands::image;
 use crate::plumbing::failure::{Exit, Failure, Result};
@@ -172,6 +173,23 @@ fn unfinished(body: &Value) -> Value {
         extensions.remove(DELETION_PROTECTION);
     }
     body
+}
+
+/// Undoes [`unfinished`], and gives the resource `spec` if there is one. Other changes since its creation stay.
+async fn finish(session: &Session<'_>, urn: &Urn, body: &Value, spec: Option<&Value>) -> Result<()> {
+    let complete = |stored: &mut Value| {
+        if let Some(annotations) = stored.get_mut("annotations").and_then(Value::as_object_mut) {
+            annotations.remove(UNFINISHED);
+        }
+        if let Some(protection) = body["extensions"][DELETION_PROTECTION].as_str() {
+            set_entry(stored, "extensions", DELETION_PROTECTION, protection);
+        }
+        if let Some(spec) = spec {
+            stored["spec"] = spec.clone();
+        }
+        Ok(())
+    };
+    modify(session, urn, complete).await.map(drop)
 }
 
 fn is_unfinished(view: &ResourceView) -> bool {

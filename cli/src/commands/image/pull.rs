@@ -187,13 +187,13 @@ pub(crate) async fn run(session: &Session<'_>, pull: &Pull) -> Result<()> {
     };
     let urn = session.urn(Kind::Image, &name)?;
     let existing = session.find(&urn).await?;
-    if let Some(existing) = &existing {
-        pull_again(session, pull, &urn, existing).await?;
+    let written = if let Some(existing) = &existing {
+        pull_again(session, pull, &urn, existing).await?
     } else {
         let mut body = pull.new_image(session).await?;
         pull.override_in(&mut body);
-        session.create(&urn, &body).await?;
-    }
+        session.create(&urn, &body).await?
+    };
     if pull.wait.no_wait {
         return output::one(session.screen, Kind::Image, &session.get(&urn).await?);
     }
@@ -207,7 +207,7 @@ pub(crate) async fn run(session: &Session<'_>, pull: &Pull) -> Result<()> {
             let _ = session.client.delete_if(&urn, view.metadata.resource_version).await;
         }
         if let Some(before) = existing.filter(|_| status.status.state == Phase::Active) {
-            restore_settings(session, &urn, &before).await?;
+            restore_settings(session, &urn, &before, &written).await?;
         }
         let why = output::status_message(&view).unwrap_or_default();
         return Err(Failure::failed(format!("cannot pull {}", full_name(&urn))).next(why));
@@ -220,21 +220,49 @@ pub(crate) async fn run(session: &Session<'_>, pull: &Pull) -> Result<()> {
 }
 
 /// Takes back the options of a failed pull, which would otherwise apply to the image's earlier content.
-async fn restore_settings(session: &Session<'_>, urn: &Urn, before: &ResourceView) -> Result<()> {
+async fn restore_settings(
+    session: &Session<'_>,
+    urn: &Urn,
+    before: &ResourceView,
+    written: &ResourceView,
+) -> Result<()> {
+    let (mut before, written) = (before.to_body(), written.to_body());
+    // Another trigger would start the download again.
+    before["spec"]["source"]["trigger"] = written["spec"]["source"]["trigger"].clone();
     let restore = |body: &mut Value| {
-        let trigger = body["spec"]["source"]["trigger"].take();
-        body["spec"] = before.spec.clone();
-        body["spec"]["source"]["trigger"] = trigger;
-        if body["annotations"].is_object() {
-            body["annotations"] = json!(before.annotations.clone().unwrap_or_default());
+        for part in ["spec", "annotations"] {
+            if let Some(now) = body.get_mut(part) {
+                take_back(now, &written[part], &before[part]);
+            }
         }
         Ok(())
     };
     modify_if_different(session, urn, restore).await.map(drop)
 }
 
+/// Undoes the changes from `before` to `written` in the object `now`, except those that someone else has overwritten since.
+fn take_back(now: &mut Value, written: &Value, before: &Value) {
+    let Some(now) = now.as_object_mut() else { return };
+    let keys = [written, before].into_iter().filter_map(Value::as_object).flat_map(|fields| fields.keys());
+    for key in keys.filter(|key| written[key] != before[key]) {
+        match now.get_mut(key) {
+            Some(inner) if inner.is_object() && before[key].is_object() => {
+                take_back(inner, &written[key], &before[key])
+            }
+            current if *current.as_deref().unwrap_or(&Value::Null) != written[key] => {}
+            _ if before[key].is_null() => _ = now.remove(key),
+            _ => _ = now.insert(key.clone(), before[key].clone()),
+        }
+    }
+}
+
 /// Refreshes an image. Only an image from the same file is touched, so that a reused name cannot replace another system.
-async fn pull_again(session: &Session<'_>, pull: &Pull, urn: &Urn, existing: &ResourceView) -> Result<()> {
+async fn pull_again(
+    session: &Session<'_>,
+    pull: &Pull,
+    urn: &Urn,
+    existing: &ResourceView,
+) -> Result<ResourceView> {
     let Some(old_url) = existing.spec["source"]["url"].as_str() else {
         return Err(Failure::new(
             Exit::Refused,
@@ -262,8 +290,10 @@ async fn pull_again(session: &Session<'_>, pull: &Pull, urn: &Urn, existing: &Re
         check_type(urn, existing, pull.iso || requested["annotations"][IMAGE_TYPE] == ISO)?;
     }
     modify(session, urn, |body| {
-        for field in ["url", "checksum"].into_iter().chain((!has_content).then_some("format")) {
-            body["spec"]["source"][field] = source[field].clone();
+        if pull.name.is_some() {
+            for field in ["url", "checksum"].into_iter().chain((!has_content).then_some("format")) {
+                body["spec"]["source"][field] = source[field].clone();
+            }
         }
         pull.override_in(body);
         body["spec"]["source"]["trigger"] =
@@ -271,7 +301,6 @@ async fn pull_again(session: &Session<'_>, pull: &Pull, urn: &Urn, existing: &Re
         Ok(())
     })
     .await
-    .map(drop)
 }
 
 async fn wait_for_download(
@@ -290,4 +319,14 @@ async fn wait_for_download(
         })
     })
     .await
+}
+
+#[test]
+fn failed_pull_takes_back_only_its_own_changes() {
+    let before = json!({"boot": "UEFI", "initializer": "none", "source": {"url": "a"}});
+    let written = json!({"boot": "BIOS", "initializer": "x", "source": {"url": "b", "refresh": "weekly"}});
+    let mut now =
+        json!({"boot": "BIOS", "initializer": "y", "new": 1, "source": {"url": "b", "refresh": "weekly"}});
+    take_back(&mut now, &written, &before);
+    assert_eq!(now, json!({"boot": "UEFI", "initializer": "y", "new": 1, "source": {"url": "a"}}));
 }

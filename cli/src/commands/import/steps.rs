@@ -3,7 +3,7 @@
 //! The table of kinds gives the order. The only cycles go through security groups, so a group that refers to groups or to
 //! shared rules is created empty and gets its rules in a later step.
 
-use rempart_api::ssh_key::check_authorized_keys;
+use rempart_api::ssh_key::without_damaged_keys;
 use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
 
@@ -33,8 +33,8 @@ pub(super) enum Action {
 /// Returns the steps that create a resource, other than a volume with content. `is_unfinished`: an earlier run began it.
 pub(super) fn of(urn: Urn, mut body: Value, former_addresses: &[String], is_unfinished: bool) -> Vec<Step> {
     if let Some(Value::Array(keys)) = body.pointer_mut("/spec/sshKeys") {
-        // A damaged key that an earlier release accepted lets nobody in, and must not prevent the import.
-        keys.retain(|key| key.as_str().is_some_and(|key| check_authorized_keys(key).is_ok()));
+        *keys =
+            keys.iter().filter_map(|key| without_damaged_keys(key.as_str()?)).map(Value::String).collect();
         if keys.is_empty() {
             body["spec"]["sshKeys"] = Value::Null;
         }
@@ -115,7 +115,7 @@ impl Step {
                 _ = session.create(urn, body).await?
             }
             Action::Create => _ = session.create_or_find(urn, body).await?,
-            Action::Complete => _ = session.put(urn, body, None).await?,
+            Action::Complete => super::finish(session, urn, body, Some(&body["spec"])).await?,
             Action::CreateWithAddress(specs) => {
                 if !self.create_with_address(session, specs).await? {
                     session.screen.note(&format!("{name} gets a different address."));
@@ -139,7 +139,9 @@ impl Step {
             preferred["spec"] = spec.clone();
             match session.create_or_find(urn, &preferred).await {
                 // A NIC keeps its addresses when its spec asks for any again.
-                Ok(None) if urn.kind() == Kind::Nic => _ = session.put(urn, body, None).await?,
+                Ok(None) if urn.kind() == Kind::Nic => {
+                    super::finish(session, urn, body, Some(&body["spec"])).await?
+                }
                 Ok(_) => {}
                 Err(failure) if matches!(failure.exit, Exit::Refused | Exit::NotFound) => continue,
                 Err(failure) => return Err(failure),

@@ -69,7 +69,7 @@ pub(super) async fn create(
         sent.map_err(|failure| {
             failure.next(format!("{} is still empty; repeat the command to fill it", full_name(volume)))
         })?;
-        session.put(volume, body, None).await?;
+        super::finish(session, volume, body, None).await?;
         session.screen.note(&format!("Created {}.", full_name(volume)));
     }
     Ok(())

@@ -9,7 +9,7 @@ mod nics;
 
 use rempart_api::compute::InstanceSpec;
 use rempart_api::portability::INSTANCE_ID;
-use rempart_api::ssh_key::check_authorized_keys;
+use rempart_api::ssh_key::without_damaged_keys;
 use rempart_api::workflow::Restore;
 use rempart_api::{Kind, Urn};
 use serde_json::json;
@@ -95,9 +95,7 @@ impl Plan<Box<Restore>, InstanceSpec> for Planner<'_> {
             None => json!(original.sku_ref),
         };
         spec["zone"] = json!(zone);
-        // A damaged key that an earlier release accepted lets nobody in, and must not prevent the restore.
-        let keys: Vec<_> =
-            original.ssh_keys.iter().filter(|key| check_authorized_keys(key).is_ok()).collect();
+        let keys: Vec<_> = original.ssh_keys.iter().filter_map(|key| without_damaged_keys(key)).collect();
         spec["sshKeys"] = json!(Some(keys).filter(|keys| !keys.is_empty()));
         spec["antiAffinityGroup"] =
             json!(settings.and_then(|settings| settings.anti_affinity_group.as_ref()));
