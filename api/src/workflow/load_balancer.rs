@@ -85,7 +85,7 @@ pub struct ConfigureBalancer {
     pub admit: Option<bool>,
 }
 
-/// A port of a balancer, and the port of its members.
+/// A port of a balancer, and the port of its members. An existing port keeps what is omitted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PortMapping {
@@ -95,8 +95,9 @@ pub struct PortMapping {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub target_port: Option<u32>,
     /// The protocol of the clients; defaults to `tcp`.
-    #[serde(default)]
-    pub protocol: PortMode,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(with = "PortMode")]
+    pub protocol: Option<PortMode>,
 }
 
 /// Changes of a balancer's health checks. A frontend without a check gets one if no other has one, or if `port` is given. A UDP

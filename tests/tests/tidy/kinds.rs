@@ -58,7 +58,7 @@ const FOREIGN_KINDS: Exceptions = &[
     ("composite", "ModelEndpoint"),
     ("invariants", "AddressPool Model Network Nic PublicIp Subnet"),
     ("workflow", "BackupSchedule InternetGateway Nic Role RoleAssignment RouteTable Subnet"),
-    ("workflow", "SecurityGroup SecurityGroupRule"),
+    ("workflow", "NatGateway SecurityGroup SecurityGroupRule"),
 ];
 
 /// Returns the identifiers that follow `prefix` in `code`, with their offsets.

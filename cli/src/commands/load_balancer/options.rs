@@ -12,7 +12,7 @@ use crate::plumbing::input;
 /// Options of `create` and `update`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Settings {
-    /// Port to serve, as PORT[:TARGET-PORT][/tcp|udp|both|http|https]; may be repeated
+    /// Port to serve, as PORT[:TARGET-PORT][/tcp|udp|both|http|https]; may be repeated. An existing port keeps what is omitted
     #[arg(long = "port", value_name = "PORT", value_parser = port_mapping)]
     pub(super) ports: Vec<PortMapping>,
     /// Allocate a public IPv4 address, unless the load balancer has a public IP
@@ -184,21 +184,26 @@ pub(super) fn port(text: &str) -> Parsed<u32> {
 }
 
 fn port_mapping(text: &str) -> Parsed<PortMapping> {
-    let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
+    let (ports, protocol) =
+        text.split_once('/').map_or((text, None), |(ports, protocol)| (ports, Some(protocol)));
     let (own, target) = ports.split_once(':').map_or((ports, None), |(own, target)| (own, Some(target)));
     let mapping = PortMapping {
         port: port(own)?,
         target_port: target.map(port).transpose()?,
-        protocol: match protocol.to_ascii_lowercase().as_str() {
-            "tcp" => PortMode::Tcp,
-            "udp" => PortMode::Udp,
-            "both" | "tcp+udp" => PortMode::Both,
-            "http" => PortMode::Http,
-            "https" => PortMode::Https,
-            _ => return Err("the protocol must be tcp, udp, both, http or https, as in 53/udp".to_owned()),
-        },
+        protocol: protocol.map(port_mode).transpose()?,
     };
     Ok(mapping)
+}
+
+fn port_mode(text: &str) -> Parsed<PortMode> {
+    match text.to_ascii_lowercase().as_str() {
+        "tcp" => Ok(PortMode::Tcp),
+        "udp" => Ok(PortMode::Udp),
+        "both" | "tcp+udp" => Ok(PortMode::Both),
+        "http" => Ok(PortMode::Http),
+        "https" => Ok(PortMode::Https),
+        _ => Err("the protocol must be tcp, udp, both, http or https, as in 53/udp".to_owned()),
+    }
 }
 
 fn label(text: &str) -> Parsed<(String, String)> {
@@ -209,10 +214,12 @@ fn label(text: &str) -> Parsed<(String, String)> {
 
 #[test]
 fn port_mappings_have_an_optional_target_port_and_protocol() {
-    let parse =
-        |text| port_mapping(text).map(|mapping| (mapping.port, mapping.target_port, mapping.protocol.name()));
-    assert_eq!(parse("80"), Ok((80, None, "tcp")));
-    assert_eq!(parse("53:5353/UDP"), Ok((53, Some(5353), "udp")));
+    let parse = |text| {
+        port_mapping(text)
+            .map(|mapping| (mapping.port, mapping.target_port, mapping.protocol.map(PortMode::name)))
+    };
+    assert_eq!(parse("80"), Ok((80, None, None)));
+    assert_eq!(parse("53:5353/UDP"), Ok((53, Some(5353), Some("udp"))));
     for (text, cause) in [
         ("0", "1 to 65535"),
         ("80:", "1 to 65535"),

@@ -12,6 +12,7 @@ mod health;
 pub(crate) mod members;
 mod rules;
 pub(crate) mod status;
+mod tls_warnings;
 mod warnings;
 mod workflows;
 

@@ -145,6 +145,13 @@ impl SpecRules for RouteTableSpec {
 /// NICs, each with one of its public addresses.
 pub(crate) type PublicNics = BTreeSet<(Urn, IpAddr)>;
 
+/// What becomes of the packets of a route, with the name of the instance or gateway to which it leads.
+pub(crate) enum RouteState {
+    Forwarded(String),
+    RouterStopped(String),
+    WithoutRouter,
+}
+
 impl State {
     pub(super) fn tables_with_custom_routes(&self, network: &Urn) -> impl Iterator<Item = &Object> + use<'_> {
         self.named(self.lookups.custom_tables_by_network.get(network.clone()))
@@ -167,23 +174,37 @@ impl State {
         all.filter(|(_, address)| defaults.iter().any(|default| default.contains_address(*address))).collect()
     }
 
-    /// Returns the destinations that are routed through an instance.
-    pub(crate) fn destinations_through(&self, instance: &Object) -> BTreeSet<CidrBlock> {
-        let mut destinations = BTreeSet::new();
-        for network in self
-            .networks_with(instance)
-            .iter()
-            .filter(|network| self.tables_with_custom_routes(network).next().is_some())
+    /// Returns the state of each route of a network, by its table and its destination.
+    pub(crate) fn route_states(&self, network: &Urn) -> BTreeMap<(Urn, CidrBlock), RouteState> {
+        let has_routers = self.tables_with_custom_routes(network).next().is_some();
+        let nics = if has_routers { self.members(network) } else { Vec::new() };
+        let routers = Routers::of(self, network, &nics);
+        let mut states = BTreeMap::new();
+        for table in
+            self.collection(&collection_in(network, Kind::RouteTable)).filter(|table| !table.is_deleting())
         {
-            let nics = self.members(network);
-            let routers = Routers::of(self, network, &nics);
-            let routes = self.tables_with_custom_routes(network).flat_map(|table| routers.hops(table));
-            let own = routes.filter(
-                |(_, hop)| matches!(hop, NextHop::Instance(router) if router.instance.uid == instance.uid),
-            );
-            destinations.extend(own.map(|(destination, _)| destination));
+            for route in routes_of(table) {
+                let Ok(destination) = CidrBlock::parse_any(&route.destination_cidr_block) else { continue };
+                let (router, is_up) = match routers.resolve(&table.urn, route).map(|(_, hop)| hop) {
+                    Some(NextHop::Instance(router)) => {
+                        (Some(&**router.instance), is_started(router.instance))
+                    }
+                    Some(NextHop::NatGateway(gateway)) => (Some(gateway.object), true),
+                    Some(NextHop::InternetGateway) => {
+                        let gateway = self.resolve(&route.target_ref, Kind::InternetGateway, &table.urn);
+                        (gateway.ok().and_then(|urn| self.get(&urn)).map(|gateway| &**gateway), true)
+                    }
+                    Some(NextHop::Unreachable(_)) | None => (None, false),
+                };
+                let state = match router.filter(|router| !router.is_deleting()) {
+                    Some(router) if is_up => RouteState::Forwarded(router.urn.name().to_owned()),
+                    Some(router) => RouteState::RouterStopped(router.urn.name().to_owned()),
+                    None => RouteState::WithoutRouter,
+                };
+                states.insert((table.urn.clone(), destination), state);
+            }
         }
-        destinations
+        states
     }
 
     /// Returns why each of `routes` drops its packets, if it does.

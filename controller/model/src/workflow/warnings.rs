@@ -13,6 +13,7 @@ use crate::core::refusal::{MAX_LISTED, list_names};
 use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::core::state::permissions::VerbSet;
+use crate::network::routes::RouteState::{Forwarded, RouterStopped, WithoutRouter};
 
 /// The effect of a request.
 struct Change<'a> {
@@ -43,7 +44,7 @@ impl State {
         }
         let mut warnings = self.balancer_warnings(before, written.into_iter(), actor);
         warnings.extend(change.closed_addresses());
-        warnings.extend(change.lost_routers().into_iter().take(MAX_LISTED));
+        warnings.extend(change.lost_routers());
         warnings.extend(change.broken_references().into_iter().take(MAX_LISTED));
         warnings
     }
@@ -97,18 +98,33 @@ impl Change<'_> {
         ))
     }
 
-    /// Describes the routes that lead through a deleted instance.
+    /// Describes the routes that remain, but whose instance or gateway no longer forwards their packets.
     fn lost_routers(&self) -> Vec<Message> {
+        let on_path = [Kind::Instance, Kind::Nic, Kind::NatGateway, Kind::InternetGateway];
+        let updated = self.updated.iter().copied().filter(|old| on_path.contains(&old.urn.kind()));
+        let causes = updated.chain(on_path.into_iter().flat_map(|kind| self.deleted_of(kind)));
+        let networks: BTreeSet<Urn> = causes.flat_map(|old| self.before.networks_with(old)).collect();
         let mut warnings = Vec::new();
-        for instance in self.deleted_of(Kind::Instance) {
-            if self.before.networks_with(instance).iter().any(|network| self.remains(network)) {
-                warnings.extend(self.before.destinations_through(instance).into_iter().map(|destination| {
-                    message!(
+        for network in networks.iter().filter(|network| self.remains(network)) {
+            let earlier = self.before.route_states(network);
+            for (route, state) in self.after.route_states(network) {
+                let (table, destination) = &route;
+                let warning = match (earlier.get(&route), state) {
+                    _ if !self.is_readable(table) => continue,
+                    (Some(Forwarded(router) | RouterStopped(router)), WithoutRouter) => message!(
                         "route.router-deleted",
-                        "the route to {destination} leads through {}, and will drop its packets; replace or remove it",
-                        instance.urn.name()
-                    )
-                }));
+                        "the route to {destination} leads through {router}, and will drop its packets; replace or remove it"
+                    ),
+                    (Some(Forwarded(_)), RouterStopped(router)) => message!(
+                        "route.router-stopped",
+                        "the route to {destination} leads through {router}, and will drop its packets while that instance is stopped"
+                    ),
+                    _ => continue,
+                };
+                // Several tables may have the same route.
+                if warnings.len() < MAX_LISTED && !warnings.contains(&warning) {
+                    warnings.push(warning);
+                }
             }
         }
         warnings

@@ -202,7 +202,7 @@ fn balancers_count_in_quotas_and_are_deleted_with_their_nic() {
     refused(
         world.workflow(&second, "configure", body.clone()).map(|_| crate::Answer::Done),
         Conflict,
-        "limited to 1 load balancers",
+        "limited to 1 load balancer (",
     );
     world.workflow(&balancer(), "delete", json!({})).unwrap();
     assert!(world.is_gone(&balancer()) && world.is_gone(&in_workspace(Kind::Nic, "web-lb")));

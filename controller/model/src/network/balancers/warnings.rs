@@ -12,6 +12,7 @@ use rempart_api::{Kind, Urn};
 
 use super::backends::{Backend, all_backends, backends};
 use super::members::Balancer;
+use super::tls_warnings::lost_tls;
 use crate::core::message::Message;
 use crate::core::state::State;
 use crate::core::state::permissions::VerbSet;
@@ -72,6 +73,7 @@ impl State {
                     warnings.extend(
                         all_backends(old.balancer.spec).filter_map(|backend| new.lost_route(backend)),
                     );
+                    warnings.extend(lost_tls(&old.balancer, &new.balancer));
                 }
                 warnings.extend(new.closed_member(old.as_ref(), written.contains(&new.balancer.object.urn)));
                 caveats.extend(

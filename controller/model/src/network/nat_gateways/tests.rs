@@ -127,7 +127,7 @@ fn a_gateway_shares_neither_its_nic_nor_its_address() {
     refused(world.put(&other, spec("out-nat", "spare")), Conflict, "/spec/nicRef");
     refused(world.put(&other, spec("n", "out-nat")), Conflict, "/spec/publicIpRef");
     world.created(&Urn::in_tenant(Kind::WorkspaceQuota, "t1", "w1"), json!({"quota": {"natGateways": 1}}));
-    assert!(world.put(&other, spec("n", "spare")).unwrap_err().detail.contains("NAT gateways"));
+    assert!(world.put(&other, spec("n", "spare")).unwrap_err().detail.contains("1 NAT gateway ("));
 }
 
 #[test]
@@ -274,5 +274,28 @@ fn an_edited_gateway_explains_a_closed_group_and_releases_its_first_address() {
             .warnings
             .concat()
             .contains("no host can serve")
+    );
+}
+
+#[test]
+fn stopping_or_deleting_a_router_of_any_kind_warns_of_its_routes() {
+    let mut world = world();
+    create(&mut world, json!({})).unwrap();
+    edit(&mut world, add("9.9.9.0/24", "vpn")).unwrap();
+    let mut warnings = |urn: Urn, stops: bool| {
+        let before = world.state.clone();
+        if stops { world.stop(&urn) } else { world.delete(&urn) }.unwrap();
+        assert!(world.state.service_warnings(&before, [&urn].into_iter(), "stranger").is_empty());
+        world.state.service_warnings(&before, [&urn].into_iter(), &world.actor).concat()
+    };
+    assert_eq!(warnings(instance("app"), true), "");
+    assert!(
+        warnings(instance("vpn"), true)
+            .contains("9.9.9.0/24 leads through vpn, and will drop its packets while")
+    );
+    assert!(warnings(gateway(), false).contains("0.0.0.0/0 leads through out, and will drop"));
+    assert!(
+        warnings(in_workspace(Kind::InternetGateway, "default"), false)
+            .contains("::/0 leads through default")
     );
 }

@@ -60,7 +60,8 @@ fn a_failed_proxy_yields_to_its_standby_and_tries_each_host_once() {
     assert_eq!(["h3", "h4"].map(|host| front(host).has_upper_ports), [false, true]);
     report_proxy(&mut world, "h4", ProxyState::Failed);
     assert_eq!([settle(&mut world), reason(&world, &balancer())], ["h3 h4", "ProxyFailed"]);
-    configure(&mut world, json!({"removePorts": [443], "addPorts": [{"port": 80}]})).unwrap();
+    configure(&mut world, json!({"removePorts": [443], "addPorts": [{"port": 80, "protocol": "tcp"}]}))
+        .unwrap();
     assert_eq!(settle(&mut world), "");
 }
 

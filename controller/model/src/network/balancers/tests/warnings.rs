@@ -17,6 +17,11 @@ fn dry_runs_warn_of_outages_and_of_nothing_else() {
             "port 443 of load balancer web stops serving, because it has no running",
         ),
         (json!({"removePorts": [80]}), "because it is removed"),
+        (json!({"addPorts": [{"port": 443}]}), ""),
+        (
+            json!({"addPorts": [{"port": 443, "protocol": "tcp"}], "removePorts": [80]}),
+            "no longer serves HTTPS",
+        ),
         (json!({"removePorts": [80]}), "cannot be ordered or renewed"),
         (json!({"healthCheck": {"path": "/typo"}}), "checks them differently"),
         (
@@ -70,8 +75,11 @@ fn lost_routes_addresses_rules_and_stopped_members_are_announced() {
     let http = json!({"addPorts": [{"port": 80, "targetPort": 8080, "protocol": "http"}], "publicIp": true, "admit": true});
     configure(&mut world, http).unwrap();
     configure(&mut world, json!({"route": "/api", "addRoute": true, "addMembers": ["a"]})).unwrap();
-    let as_tcp =
-        world.plan(&balancer(), "configure", json!({"addPorts": [{"port": 80, "targetPort": 8080}]}));
+    let as_tcp = world.plan(
+        &balancer(),
+        "configure",
+        json!({"addPorts": [{"port": 80, "targetPort": 8080, "protocol": "tcp"}]}),
+    );
     assert!(as_tcp.unwrap().warnings.concat().contains("loses its route /api"));
     let first = |kind| world.state.of_kind(kind).next().unwrap().urn.clone();
     let (address, rule) = (first(Kind::PublicIp), first(Kind::SecurityGroupRule));
@@ -86,4 +94,17 @@ fn lost_routes_addresses_rules_and_stopped_members_are_announced() {
         world.state.service_warnings(&before, [&rule, &instance("a")].into_iter(), &world.actor).concat();
     assert!(warnings.contains("do not admit load balancer web"), "{warnings}");
     assert!(warnings.contains("port 80 (/api) of load balancer web stops serving"), "{warnings}");
+}
+
+#[test]
+fn existing_port_keeps_the_protocol_and_the_target_that_a_request_omits() {
+    let mut world = https();
+    let mut change = |mapping| {
+        configure(&mut world, json!({"addPorts": [mapping]})).unwrap();
+        world.get(&balancer()).spec.to_json()["frontends"][0].take()
+    };
+    let before = change(json!({"port": 443, "targetPort": 22, "protocol": "https"}));
+    assert_eq!(change(json!({"port": 443, "protocol": "https"})), before);
+    let moved = change(json!({"port": 443, "targetPort": 8080}));
+    assert_eq!((&moved["http"], &moved["target"]["port"]), (&before["http"], &json!(8080)));
 }

@@ -39,17 +39,25 @@ pub(super) fn edit_ports(spec: &mut LoadBalancerSpec, request: &ConfigureBalance
     spec.frontends.retain(|frontend| !request.remove_ports.contains(&frontend.port));
     let kept = spec.frontends.len();
     for mapping in &request.add_ports {
-        let protocol = mapping.protocol.transport();
-        if let Some(same) =
-            spec.frontends[..kept].iter_mut().find(|own| (own.port, own.protocol) == (mapping.port, protocol))
-        {
-            set_mapping(same, mapping, &http, request.tls);
+        let is_same = |own: &&mut Frontend| {
+            own.port == mapping.port
+                && mapping
+                    .protocol
+                    .map_or(own.protocol != FrontendProtocol::Udp, |mode| mode.transport() == own.protocol)
+        };
+        if let Some(same) = spec.frontends[..kept].iter_mut().find(is_same) {
+            let mode = mapping.protocol.unwrap_or(same.mode());
+            // The default target of HTTPS suits neither another protocol nor members with TLS, so it is derived again.
+            let is_default = same.mode() == PortMode::Https && same.target.port == Some(HTTP_PORT);
+            let target_port = mapping.target_port.or(if is_default { None } else { same.target.port });
+            set_mapping(same, &PortMapping { target_port, ..*mapping }, mode, &http, request.tls);
             continue;
         }
+        let mode = mapping.protocol.unwrap_or_default();
         let mut frontend = model.clone();
-        frontend.target.health_check = check.clone().filter(|check| can_check(protocol, check));
-        set_mapping(&mut frontend, mapping, &http, request.tls);
-        if let Some(like) = spec.frontends.iter().find(|own| own.mode() == mapping.protocol) {
+        frontend.target.health_check = check.clone().filter(|check| can_check(mode.transport(), check));
+        set_mapping(&mut frontend, mapping, mode, &http, request.tls);
+        if let Some(like) = spec.frontends.iter().find(|own| own.mode() == mode) {
             frontend.target.proxy_protocol = like.target.proxy_protocol;
         }
         spec.frontends.push(frontend);
@@ -81,8 +89,14 @@ fn fill_redirects(spec: &mut LoadBalancerSpec) {
 }
 
 /// Gives a frontend its ports and protocol, and drops the settings that do not suit a new protocol.
-fn set_mapping(frontend: &mut Frontend, mapping: &PortMapping, defaults: &HttpSettings, tls: Option<bool>) {
-    let (mode, is_https) = (mapping.protocol, mapping.protocol == PortMode::Https);
+fn set_mapping(
+    frontend: &mut Frontend,
+    mapping: &PortMapping,
+    mode: PortMode,
+    defaults: &HttpSettings,
+    tls: Option<bool>,
+) {
+    let is_https = mode == PortMode::Https;
     if frontend.mode() != mode {
         let mut http = defaults.clone();
         http.certificate_refs = is_https.then(|| http.certificate_refs.take().unwrap_or_default());
