@@ -12,9 +12,11 @@ use rempart_api::{Kind, Urn};
 use rempart_lab::{Agent, ExternalNetwork, Hypervisor, Layout, ROUTER, try_until_some, write_secret};
 
 use crate::command;
+use crate::inbox;
 use crate::internet;
 use crate::processes;
 use crate::screen::{Screen, print_line};
+use crate::settings;
 use crate::storage::{self, Storage};
 
 /// Names of the hosts.
@@ -138,6 +140,7 @@ pub(crate) async fn bring_up(
         layout.init_with(&["--unencrypted-tunnels"])?;
     }
     internet::prepare(dir)?;
+    inbox::start(dir)?;
     // libvirt takes seconds to probe QEMU's capabilities, so start the hypervisors in parallel with the controllers.
     let hypervisors: Vec<_> = HOSTS
         .iter()
@@ -186,7 +189,7 @@ pub(crate) async fn bring_up(
     let mut libvirt_uris = Vec::new();
     for (name, hypervisor) in HOSTS.iter().zip(started) {
         let agent = agent(dir, name, &layout, &hypervisor.uri())?;
-        let pid = processes::start(dir, name, agent.command()?)?;
+        let pid = processes::start(dir, name, agent_command(dir, &agent)?)?;
         print_line(&format!(
             "  {name}         agent pid {pid}, log {}, {}",
             processes::log(dir, name).display(),
@@ -234,7 +237,7 @@ pub(crate) async fn restart(dir: &Path, name: &str) -> anyhow::Result<()> {
     if let Some(at) = HOSTS.iter().position(|host| *host == name) {
         let operator = infrastructure.operator()?;
         let agent = agent(dir, name, layout, &libvirt_uris[at])?;
-        let pid = processes::start(dir, name, agent.command()?)?;
+        let pid = processes::start(dir, name, agent_command(dir, &agent)?)?;
         wait_until_joined(dir, &operator, name).await?;
         print_line(&format!("The agent of {name} is running again (pid {pid})."));
         return Ok(());
@@ -262,6 +265,16 @@ fn controller(layout: &Layout, id: usize) -> anyhow::Result<std::process::Comman
     // Browsers offer passkeys without HTTPS only under this name.
     command.env("REMPART_PUBLIC_URL", format!("http://localhost:{}", layout.ports[id - 1].0));
     internet::configure_controller(&layout.dir, &mut command);
+    inbox::configure_mail(&layout.dir, &mut command)?;
+    settings::apply(&layout.dir, &mut command)?;
+    inbox::allow_webhooks(&mut command);
+    Ok(command)
+}
+
+/// Returns the command that runs an agent with the user's settings.
+pub(crate) fn agent_command(dir: &Path, agent: &Agent) -> anyhow::Result<std::process::Command> {
+    let mut command = agent.command()?;
+    settings::apply(dir, &mut command)?;
     Ok(command)
 }
 

@@ -8,6 +8,7 @@
 mod command;
 mod directory;
 mod failover;
+mod inbox;
 mod inference;
 mod infrastructure;
 mod internet;
@@ -16,6 +17,7 @@ mod power;
 mod processes;
 mod scenario;
 mod screen;
+mod settings;
 mod storage;
 
 use std::os::unix::process::CommandExt as _;
@@ -218,6 +220,13 @@ fn up(dir: &Path, image: Image, storage: Storage, with_model: bool, port: u16) -
             processes::down(directory.path())?;
         }
         directory.write_marker().with_context(|| format!("writing to {}", directory.path().display()))?;
+        let passed_on = settings::save(directory.path())?;
+        if !passed_on.is_empty() {
+            screen::print_line(&format!(
+                "The controllers and agents get these settings: {}.",
+                passed_on.join(", ")
+            ));
+        }
         // Not yet marked: a build of an image that this command's end does not stop may go on, for the next to use.
         scenario::prepare(image, storage)?;
         if with_model {

@@ -67,7 +67,7 @@ pub(crate) async fn on(infrastructure: &Infrastructure, host: &str) -> anyhow::R
     hypervisor.power_up()?;
     let mut agent = infrastructure::agent(dir, host, layout, &hypervisor.uri())?;
     agent.simulate_reboot()?;
-    processes::start(dir, host, agent.command()?)?;
+    processes::start(dir, host, infrastructure::agent_command(dir, &agent)?)?;
     fs::remove_file(marker_file(dir, host))?;
     infrastructure::wait_until_joined(dir, &operator, host).await?;
     print_line(&format!("{host} has booted and rejoined."));

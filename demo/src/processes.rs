@@ -29,7 +29,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// The name in the marker of the demo command itself.
 const OWN_NAME: &str = "demo";
 
-/// Prefixes of the user's environment variables that are kept. The others are meant for the user's own Rempart installation.
+/// Prefixes of the user's environment variables that are kept. `settings` gives the daemons those of the others that suit them.
 const INHERITED_PREFIXES: [&str; 3] = ["REMPART_DEMO_", "REMPART_IMAGE_CACHE", "REMPART_CAPABILITIES_CACHE"];
 
 /// Returns whether this process carries the marker, which its children inherit.

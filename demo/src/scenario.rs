@@ -174,6 +174,7 @@ fn write_inputs(dir: &Path, image: Image) -> anyhow::Result<()> {
             dir.join("cli.toml").display(),
             dir.display()
         ),
+        format!("export DEMO_INBOX={}", crate::inbox::url(dir)?),
         format!("case \":$PATH:\" in *:{0}:*) ;; *) export PATH=\"{0}:$PATH\" ;; esac", bin.display()),
     ];
     fs::write(dir.join("env"), lines.join("\n") + "\n")?;
@@ -284,6 +285,8 @@ fn next_steps(dir: &Path, infrastructure: &Infrastructure, image: Image, failove
         ("rempart explain vm web-3".to_owned(), "explain its state"),
         ("rempart remove web-3 --yes".to_owned(), ""),
         ("rempart backup create first --instance web-2".to_owned(), ""),
+        ("rempart channel create ops --email ops@demo.test".to_owned(), "send a notification"),
+        ("curl -s --noproxy '*' $DEMO_INBOX".to_owned(), "read the demo's mailbox"),
         (
             "rempart --context operator user invite carol --new-tenant carol".to_owned(),
             "open the link to create a passkey",

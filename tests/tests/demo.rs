@@ -156,22 +156,37 @@ fn demo_runs_guests_migrates_one_and_leaves_nothing() {
 #[test]
 fn demo_invites_backs_up_resolves_and_issues_certificates_as_the_manual_says() {
     let demo = Demo::new();
-    demo.spawn_up(&[]).finish();
+    let mut up = demo.command(&["up"]);
+    up.env("REMPART_SMTP_FROM", "own@demo.test").env("REMPART_DATABASE_URL", "postgres://127.0.0.1:1/real");
+    let output = up.output().expect("it runs");
+    assert!(
+        text(&output.stdout).contains("REMPART_SMTP_FROM") && output.status.success(),
+        "{}",
+        text(&output.stderr)
+    );
     let manual = fs::read_to_string(repository().join("docs/using/demo.md")).expect("the page");
-    let example = manual
-        .split("## Try invitations")
-        .nth(1)
-        .and_then(|section| section.split("```").nth(1)?.strip_prefix("sh"));
+    let example = |title: &str| {
+        let section = manual.split(title).nth(1);
+        section.and_then(|section| section.split("```").nth(1)?.strip_prefix("sh")).expect("its example")
+    };
     let cpu =
         "rempart ssh web-2 --via-controllers -i /var/lib/rempart-demo/alice -- grep -o sse4_2 /proc/cpuinfo";
     let lines = [
         ". /var/lib/rempart-demo/env",
-        example.expect("its example"),
+        example("## Try invitations"),
+        example("## Try notifications"),
         cpu,
         "rempart --context operator host check",
     ];
     let printed = shell(&script(&lines).replace("/var/lib/rempart-demo", &demo.dir.display().to_string()));
-    assert!(printed.contains("#invitation=carol:"), "{printed}");
+    for expected in
+        ["#invitation=carol:", "E-mail to ops@demo.test", "channel confirm mail", "Webhook to /hook"]
+    {
+        assert!(printed.contains(expected), "{expected}: {printed}");
+    }
+    let pid = fs::read_to_string(demo.dir.join("c1.pid")).expect("a pid");
+    let environment = fs::read(format!("/proc/{}/environ", pid.trim())).expect("its environment");
+    assert!(text(&environment).contains("REMPART_SMTP_FROM=own@demo.test"));
 }
 
 #[tokio::test]

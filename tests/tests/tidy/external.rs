@@ -27,9 +27,9 @@ fn dependencies_have_allowed_licences_and_sources() {
 #[test]
 fn python_is_linted_and_formatted() {
     check(
-        "ruff check --no-cache --config model-gateway/tests/ruff.toml model-gateway images tests/tests/object_storage",
+        "ruff check --no-cache --config model-gateway/tests/ruff.toml model-gateway images demo tests/tests/object_storage",
     );
     check(
-        "ruff format --no-cache --check --config model-gateway/tests/ruff.toml model-gateway images tests/tests/object_storage",
+        "ruff format --no-cache --check --config model-gateway/tests/ruff.toml model-gateway images demo tests/tests/object_storage",
     );
 }
