@@ -3,6 +3,7 @@
 //! Only the hypervisors of a [`SimulatedFleet`] are simulated, because one server cannot run that many.
 
 mod browser;
+mod clock;
 pub mod history;
 pub mod identity;
 mod internet;
@@ -18,6 +19,7 @@ mod stored;
 mod tenant_cli;
 
 pub use browser::{Browser, BrowserResponse};
+pub use clock::ShiftedClock;
 pub use internet::Internet;
 pub use lab::{Lab, instance, lab_host, volume};
 pub use namespace::{

@@ -1,56 +1,34 @@
 //! Tests notifications against a real mail server and an independent webhook receiver, in a network namespace without a way out.
 
-use std::path::Path;
+mod mail_servers;
+mod outages;
+pub(crate) mod receivers;
+
 use std::process::Command;
 
 use rempart_api::client::Client;
 use rempart_api::{Kind, Urn};
-use rempart_tests::{
-    Cluster, Daemon, WAIT_TIMEOUT, has_own_network, repository, run, stdout_of, tenant_command, until_some,
-};
+use rempart_tests::{Cluster, WAIT_TIMEOUT, has_own_network, run, stdout_of, tenant_command, until_some};
 use serde_json::{Value, json};
 
-const HTTP_PORT: u16 = 8025;
+use receivers::{Receivers, certificate};
 
 struct Fixture {
     cluster: Cluster,
-    receivers: Daemon,
+    receivers: Receivers,
     alice: Client,
     dir: tempfile::TempDir,
-}
-
-/// Returns a self-signed certificate for `localhost` and its key, which expire at the end of `year`.
-fn certificate(year: i32) -> (String, String) {
-    let mut parameters = rcgen::CertificateParams::new(["localhost".to_owned()]).expect("a name");
-    parameters.not_after = rcgen::date_time_ymd(year, 12, 31);
-    let key = rcgen::KeyPair::generate().expect("a key");
-    (parameters.self_signed(&key).expect("a certificate").pem(), key.serialize_pem())
-}
-
-fn start_receivers(dir: &Path) -> Daemon {
-    for arguments in ["link set lo up", "address add 169.254.169.254/32 dev lo"] {
-        run(Command::new("ip").args(arguments.split(' '))).expect("a network");
-    }
-    let (chain, key) = certificate(2100);
-    std::fs::write(dir.join("tls.crt"), chain)
-        .and(std::fs::write(dir.join("tls.key"), key))
-        .expect("written");
-    let mut command = Command::new("/usr/bin/python3");
-    command.arg(repository().join("tests/tests/notifications/receivers.py"));
-    command.args(["2525", &HTTP_PORT.to_string()]).arg(dir);
-    Daemon::spawn("receivers", command, &dir.join("receivers.log")).expect("it starts")
 }
 
 impl Fixture {
     async fn start(controllers: usize) -> Fixture {
         let dir = tempfile::tempdir().expect("a directory");
-        let (receivers, roots) = (start_receivers(dir.path()), dir.path().join("tls.crt"));
-        let settings = [
-            ("SSL_CERT_FILE", roots.to_str().expect("text")),
-            ("REMPART_SMTP_URL", "smtp://cloud:p%40ss@localhost:2525"),
-            ("REMPART_SMTP_FROM", "Example Cloud <cloud@example.eu>"),
-            ("REMPART_WEBHOOK_NETWORKS", "127.0.0.2/32"),
-        ];
+        for arguments in ["link set lo up", "address add 169.254.169.254/32 dev lo"] {
+            run(Command::new("ip").args(arguments.split(' '))).expect("a network");
+        }
+        let receivers = Receivers::start("0.0.0.0").await;
+        let settings = receivers.settings();
+        let settings = settings.each_ref().map(|(name, value)| (*name, value.as_str()));
         let cluster =
             Cluster::start_with(&dir.path().join("c"), controllers, &settings).await.expect("a cluster");
         cluster.settled_version().await;
@@ -58,9 +36,7 @@ impl Fixture {
             ["operator", "alice"].map(|subject| cluster.client(1, subject).expect("a client"));
         let tenant = json!({ "spec": { "owners": ["alice"] } });
         operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");
-        let fixture = Fixture { cluster, receivers, alice, dir };
-        fixture.received("ready", 1).await;
-        fixture
+        Fixture { cluster, receivers, alice, dir }
     }
 
     fn rempart(&self, line: &str) -> String {
@@ -77,22 +53,11 @@ impl Fixture {
 
     /// Creates a webhook, and gives its secret to the receiver.
     fn create_webhook(&self, name: &str, host: &str) -> String {
-        let line = format!("channel create {name} --url {host}:{HTTP_PORT}/{name} -o json");
+        let line = format!("channel create {name} --url {host}:{}/{name} -o json", self.receivers.http_port);
         let view: Value = serde_json::from_str(&self.rempart(&line)).expect("JSON");
         let secret = view["spec"]["signingSecret"].as_str().expect("a secret");
-        std::fs::write(self.dir.path().join("secret"), secret).expect("written");
+        self.receivers.verify_with(secret);
         secret.to_owned()
-    }
-
-    /// Waits until the receivers have reported `count` messages that contain `text`, and returns them.
-    async fn received(&self, text: &str, count: usize) -> Vec<Value> {
-        until_some(text, WAIT_TIMEOUT, || async {
-            let log = self.receivers.log();
-            let lines = log.lines().filter(|line| line.contains(text));
-            let found = Vec::from_iter(lines.filter_map(|line| serde_json::from_str(line).ok()));
-            if found.len() >= count { Ok(found) } else { Err(log) }
-        })
-        .await
     }
 
     async fn add_key(&self) {
@@ -121,7 +86,7 @@ async fn event_reaches_a_confirmed_address_and_a_signed_webhook() {
     let fixture = Fixture::start(1).await;
     fixture.rempart("channel create ops --email ops@example.eu --language fr");
     fixture.rempart("channel create unconfirmed --email other@example.eu");
-    let mail = fixture.received("ops@example.eu", 1).await.remove(0);
+    let mail = fixture.receivers.received("ops@example.eu", 1).await.remove(0);
     let code =
         mail["body"].as_str().and_then(|body| body.split("confirm ops ").nth(1)?.get(..19)).expect("a code");
     fixture.fails(&format!("channel confirm unconfirmed {code}"), "is not the code");
@@ -129,10 +94,10 @@ async fn event_reaches_a_confirmed_address_and_a_signed_webhook() {
     let secret = fixture.create_webhook("flaky", "http://127.0.0.2");
 
     fixture.add_key().await;
-    let mail = fixture.received("ops@example.eu", 2).await.remove(1);
+    let mail = fixture.receivers.received("ops@example.eu", 2).await.remove(1);
     assert_eq!(mail["subject"], "[acme] Des identifiants ont été modifiés");
     assert!(mail["body"].as_str().is_some_and(|body| body.contains("- robot (add-key)")), "{mail}");
-    let requests = fixture.received("/flaky", 2).await;
+    let requests = fixture.receivers.received("/flaky", 2).await;
     assert_eq!(requests[0], requests[1], "a repeated request has the same id and body");
     assert_eq!(
         (&requests[0]["signed"], &requests[0]["body"]["type"]),
@@ -140,7 +105,7 @@ async fn event_reaches_a_confirmed_address_and_a_signed_webhook() {
     );
     assert_eq!(delivered(&fixture.alice, "flaky").await["attempts"], 2);
     assert!(fixture.rempart("channel history flaky").contains("credentials.changed"));
-    assert_eq!(fixture.received("other@example.eu", 1).await.len(), 1);
+    assert_eq!(fixture.receivers.received("other@example.eu", 1).await.len(), 1);
     let stored = rempart_tests::database::query(&fixture.cluster.layout, 1, "SELECT body FROM resource")
         .expect("rows");
     assert!(!(stored + &fixture.cluster.running(1).log()).contains(&secret["whsec_".len()..]));
@@ -185,11 +150,11 @@ async fn new_leader_repeats_an_unfinished_delivery() {
     let mut fixture = Fixture::start(3).await;
     fixture.create_webhook("hang", "http://127.0.0.2");
     fixture.add_key().await;
-    fixture.received("/hang", 1).await;
+    fixture.receivers.received("/hang", 1).await;
     let operators = [1, 2, 3].map(|id| fixture.cluster.client(id, "operator").expect("a client"));
     let leader = fixture.cluster.leader(&operators).await;
     fixture.cluster.kill(leader);
-    let requests = fixture.received("/hang", 2).await;
+    let requests = fixture.receivers.received("/hang", 2).await;
     assert_eq!(requests[0], requests[1]);
     let survivor = fixture.cluster.client(leader % 3 + 1, "alice").expect("a client");
     assert_eq!(delivered(&survivor, "hang").await["id"], requests[0]["id"]);
@@ -202,6 +167,7 @@ async fn certificate_is_reported_before_and_after_it_expires() {
     }
     let fixture = Fixture::start(1).await;
     fixture.create_webhook("ok", "http://127.0.0.2");
+    fixture.receivers.subscribe_by_mail(&fixture.cluster, &fixture.alice).await;
     fixture.alice.put(&Urn::in_tenant(Kind::Workspace, "acme", "w"), &json!({})).await.expect("a workspace");
     let mut parameters = rcgen::CertificateParams::new(["a.example".to_owned()]).expect("a name");
     parameters.not_after = (std::time::SystemTime::now() + std::time::Duration::from_secs(40)).into();
@@ -215,10 +181,12 @@ async fn certificate_is_reported_before_and_after_it_expires() {
             .await
             .expect("a certificate");
     }
-    let requests = fixture.received("certificate.expir", 2).await;
+    let requests = fixture.receivers.received("certificate.expir", 2).await;
     assert_eq!(
         [0, 1].map(|index| &requests[index]["body"]["type"]),
         ["certificate.expiring", "certificate.expired"]
     );
+    let mails = fixture.receivers.received("ops@example.eu", 3).await;
+    assert!(mails[1..].iter().all(|mail| mail["body"].to_string().contains("short")), "{mails:?}");
     assert!(!fixture.receivers.log().contains("certificates/long"));
 }

@@ -1,5 +1,7 @@
 //! Tests statements and budgets through the CLI, from a price list to the exports.
 
+mod months;
+
 use rempart_api::billing::{Amount, Month, Statement, StatementLine};
 use rempart_api::client::Client;
 use rempart_api::{Kind, Urn};

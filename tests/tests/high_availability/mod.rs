@@ -4,6 +4,7 @@ mod bmc;
 mod clients;
 mod dead_host_time;
 mod figures;
+mod notifications;
 mod partitions;
 mod recovery;
 mod second_failure;

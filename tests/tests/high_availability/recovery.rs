@@ -15,7 +15,9 @@ use crate::migration::scenario::{NAME, host, rempart};
 async fn local_volume_is_recovered_from_its_backup() {
     let mut site = Site::open(2, 1, "le500", Some(CEPH_SKU)).await;
     let dead = host(site.scenario.guest.host);
+    let receivers = super::notifications::subscribe(&mut site).await;
     let _backup_dir = recover_from_backup(&mut site).await;
+    assert!(receivers.event("failover.data-restored").await.contains(NAME));
 
     // The record after the backup is lost on the local volume only.
     let mut sixth_record = |disk: &str| {

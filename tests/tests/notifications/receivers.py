@@ -1,6 +1,7 @@
-"""Runs a mail server and a webhook receiver, and prints a line of JSON for each message.
+"""Runs three mail servers and a webhook receiver, and prints a line of JSON for each message.
 
-Arguments: the SMTP port, the HTTP port, and a directory with tls.crt and tls.key. The file `secret` there verifies signatures.
+Arguments: a directory with tls.crt and tls.key, the HTTP address and port, and the ports of the mail servers with STARTTLS, with TLS
+and without TLS. The file `secret` in that directory verifies signatures.
 """
 
 import base64
@@ -18,7 +19,8 @@ from pathlib import Path
 from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import AuthResult
 
-smtp_port, http_port, directory = int(sys.argv[1]), int(sys.argv[2]), Path(sys.argv[3])
+directory, http_address = Path(sys.argv[1]), sys.argv[2]
+http_port, starttls_port, tls_port, plain_port = map(int, sys.argv[3:])
 seen = set()
 
 
@@ -64,13 +66,19 @@ class Webhook(BaseHTTPRequestHandler):
 
 
 def authenticate(server, session, envelope, mechanism, data):
-    return AuthResult(success=(data.login, data.password) == (b"cloud", b"p@ss"))
+    report(login_at=server.transport.get_extra_info("sockname")[1])
+    return AuthResult(success=(data.login, data.password) == (b"cloud", b"p@ss"), handled=False)
 
 
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 context.load_cert_chain(directory / "tls.crt", directory / "tls.key")
-options = dict(tls_context=context, require_starttls=True, auth_required=True, authenticator=authenticate)
-Controller(Mailboxes(), hostname="127.0.0.1", port=smtp_port, ready_timeout=120, **options).start()
-server = ThreadingHTTPServer(("0.0.0.0", http_port), Webhook)
+for port, options in [
+    (starttls_port, dict(tls_context=context, require_starttls=True)),
+    (tls_port, dict(ssl_context=context, auth_require_tls=False)),
+    (plain_port, dict(auth_require_tls=False)),
+]:
+    options.update(hostname="127.0.0.1", port=port, ready_timeout=120, auth_required=True, authenticator=authenticate)
+    Controller(Mailboxes(), **options).start()
+server = ThreadingHTTPServer((http_address, http_port), Webhook)
 report(ready=True)
 server.serve_forever()
