@@ -26,6 +26,14 @@ macro_rules! quota_items {
                 match self { $(Countable::$item => $noun),+ }
             }
 
+            /// Returns the noun that follows the amount 1.
+            pub fn singular_noun(self) -> &'static str {
+                match self.noun() {
+                    "NIC addresses" => "NIC address",
+                    noun => noun.strip_suffix('s').unwrap_or(noun),
+                }
+            }
+
             /// Returns the first cluster version whose quotas may limit the item.
             pub const fn since(self) -> u32 {
                 match self { $(Countable::$item => $since),+ }

@@ -58,7 +58,11 @@ async fn an_uploaded_iso_boots_on_the_screen_and_can_be_ejected() {
     browser.sees("Ask your operator to share one").await;
     browser.fill("ISO image", "installer").await;
     fixture.confirm("Enter rescue mode").await;
-    browser.sees("This instance is in rescue mode").await;
+    // The installer ignores the power button.
+    browser.sees("Waiting for the guest to shut down").await;
+    browser.sees("The rescue system has not started yet").await;
+    fixture.does_not_show("is in rescue mode").await;
+    browser.sees_within("This instance is in rescue mode", rempart_tests::WAIT_TIMEOUT).await;
     browser.sees("alice turned on rescue mode for instance db").await;
     browser.wait_until("no CD buttons", "return !document.body.innerText.includes('Eject CD')").await;
     browser.click("Leave rescue mode").await;

@@ -17,6 +17,7 @@ mod cd;
 mod certificates;
 pub(crate) mod chromium;
 mod connection;
+mod connectivity;
 mod declared;
 mod dialogs;
 mod documents;
@@ -28,8 +29,10 @@ mod long_list;
 mod migration;
 mod passkeys;
 mod permissions;
+mod present_state;
 mod routing;
 mod side_effects;
+mod small_forms;
 mod workflows;
 
 use chromium::{Browser, run_web_script};

@@ -137,7 +137,9 @@ pub(super) async fn rules_and_traces_show_open_ports(fixture: &Fixture) {
     fixture.create(Kind::SecurityGroup, "late", "web", json!({ "spec": {} })).await;
     browser.sees("no rule in security group web").await;
     browser.block_requests(&["*/rempart.explain/*"]).await;
-    browser.fill("Port", "80").await;
+    browser.fill("Source", "one").await;
+    browser.fill("Destination", "9.9.9.9").await;
+    browser.click("Check").await;
     browser.sees("Cannot reach the server.").await;
     browser.block_requests(&[]).await;
 }

@@ -243,7 +243,7 @@ async fn plan_warns_about_exceeded_quotas() {
         |name: &str| json!({ "workspace": "new", "name": name, "size_gb": 1, "sku_ref": "skus/LE500" });
     assert_eq!(warned(VOLUME, disk("one")).await, "");
     let warning = warned(VOLUME, disk("two")).await;
-    assert!(warning.contains("is limited to 1 volumes"), "{warning}");
+    assert!(warning.contains("is limited to 1 volume ("), "{warning}");
     // No warning is attributed to a resource that depends on the refused one.
     let two = "seca.storage/v1/tenants/acme/workspaces/new/block-storages/two";
     let instance = json!({ "workspace": "new", "name": "i", "sku_ref": "skus/DXS", "zone": "a", "boot_volume": { "device_ref": two } });

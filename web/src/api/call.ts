@@ -4,7 +4,7 @@
 import type { Body, Page, Problem as ProblemBody, Resource } from "./resource";
 import { t } from "../locales";
 import { localiseProblem, type FieldError } from "../messages";
-import { apiPath, siblings } from "./path";
+import { apiPath, nameOf, siblings } from "./path";
 
 /** An API error, with its message in the console's language. */
 export class Problem extends Error {
@@ -29,6 +29,8 @@ export async function problemOf({ status, statusText }: Pick<Response, "status" 
   }
   if (!body.detail) return new Problem(status, `${status} ${statusText}`);
   if (body.code === "cluster-version") return new Problem(status, t.errors.upgradeInProgress, [], body.code);
+  // The server's advice for this refusal is about headers.
+  if (body.detailId?.id === "resource.exists") return new Problem(status, t.errors.nameTaken(nameOf(String(body.detailId.args?.[0]))), [], body.code);
   const { message, fieldErrors } = await localiseProblem(
     withoutOwnRef(body.detail, body.instance),
     (body.sources ?? []).map((source) => source.pointer),

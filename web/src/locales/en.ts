@@ -278,6 +278,7 @@ export const en = {
   powerActions: { start: "Start", stop: "Stop", restart: "Restart" },
   powerTitles: { stop: (name: string) => `Stop ${name}?`, restart: (name: string) => `Restart ${name}?` },
   shutdownHints: {
+    several: "Each guest is asked to shut down, and is powered off if it is still running after 30 seconds, or 5 minutes for Windows.",
     windows: "The guest is asked to shut down, and is powered off if it is still running after 5 minutes.",
     other: "The guest is asked to shut down, and is powered off if it is still running after 30 seconds.",
   },
@@ -288,6 +289,7 @@ export const en = {
   deleteTitle: (name: string) => `Delete ${name}?`,
   bulkStartHint: "Each instance will start as soon as possible.",
   deletesVolumes: (names: string) => `deletes ${names}`,
+  releasesAddresses: (names: string) => `releases the public IP ${names}`,
   keepsVolumes: (names: string) => `keeps ${names}`,
   bulkDeleteHint:
     "The boot volumes, network interfaces and IP addresses created with these instances will also be deleted. All data on them will be lost.",

@@ -288,6 +288,7 @@ export const fr: typeof en = {
   powerActions: { start: "Démarrer", stop: "Arrêter", restart: "Redémarrer" },
   powerTitles: { stop: (name) => `Arrêter ${name} ?`, restart: (name) => `Redémarrer ${name} ?` },
   shutdownHints: {
+    several: "L’arrêt de chaque système sera demandé, puis forcé au bout de 30 secondes, ou de 5 minutes pour Windows.",
     windows: "L’arrêt du système sera demandé, puis forcé au bout de 5 minutes.",
     other: "L’arrêt du système sera demandé, puis forcé au bout de 30 secondes.",
   },
@@ -298,6 +299,7 @@ export const fr: typeof en = {
   deleteTitle: (name) => `Supprimer ${name} ?`,
   bulkStartHint: "Chaque instance démarrera dès que possible.",
   deletesVolumes: (names) => `supprime ${names}`,
+  releasesAddresses: (names) => `libère l’IP publique ${names}`,
   keepsVolumes: (names) => `conserve ${names}`,
   bulkDeleteHint:
     "Les volumes de démarrage, interfaces réseau et adresses IP créés avec ces instances seront également supprimés. Leurs données seront perdues.",

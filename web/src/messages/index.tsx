@@ -3,7 +3,7 @@
 import { useEffect, useState } from "preact/hooks";
 import type { MessageArgument, MessageId } from "rempart-api";
 import { language, t } from "../locales";
-import { asSentence, forPeople } from "./present";
+import { asSentence, withLocalNumbers } from "./present";
 import { translator, type Catalogue, type Translate } from "./translate";
 
 /** The translations by language, loaded when the first API message is shown. */
@@ -39,7 +39,7 @@ export function rememberWarnings<Body extends { warnings?: string[]; warningIds?
 
 function localise(text: string, id = warningIds.get(text)): string {
   const translated = loaded.get(language)?.(text, id);
-  const shown = asSentence(translated ?? text);
+  const shown = asSentence(translated === undefined ? text : withLocalNumbers(translated));
   if (translated === undefined && language !== "en") untranslated.add(shown);
   return shown;
 }
@@ -101,11 +101,12 @@ export async function localiseProblem(
   // The last reason of a truncated list also has the number of the omitted ones, which its id lacks.
   const ids = id?.id === "list.further-items" ? [] : reasonIds(id);
   const fieldErrors = found.map(({ pointer, reason }, at) => ({ pointer, reason: localise(reason, ids[at]) }));
-  const message = fieldErrors
-    .map(({ pointer, reason }) => t.labelled(fieldLabel(pointer, labels), reason))
-    .join(language === "fr" ? "\u00a0; " : "; ");
-  if (!fieldErrors.some(({ reason }) => untranslated.has(reason))) return { message, fieldErrors };
-  const inEnglish = forPeople(detail);
+  // A request that changes several ports can have the same error in each.
+  const describe = (errors: FieldError[], separator: string) =>
+    [...new Set(errors.map(({ pointer, reason }) => t.labelled(fieldLabel(pointer, labels), reason)))].join(separator);
+  if (!fieldErrors.some(({ reason }) => untranslated.has(reason)))
+    return { message: describe(fieldErrors, language === "fr" ? "\u00a0; " : "; "), fieldErrors };
+  const inEnglish = describe(found.map(({ pointer, reason }) => ({ pointer, reason: asSentence(reason) })), "; ");
   untranslated.add(inEnglish);
   return { message: inEnglish, fieldErrors: found };
 }

@@ -91,7 +91,10 @@ pub(crate) fn explain_host_problem(state: &State, host: &str) -> Option<Explanat
                 "The host of this resource was taken out of service. The state of its guests is unknown; they will not be \
              restarted, and their public IPs are withdrawn. Contact your operator."
             ),
-            format!("Host {host} was revoked; its agent is rejected until it enrols again."),
+            message!(
+                "host.revoked-operator",
+                "Host {host} was revoked; its agent is rejected until it enrols again."
+            ),
         )),
         HostState::Unreachable => {
             let when = since(detail.since);
@@ -103,7 +106,8 @@ pub(crate) fn explain_host_problem(state: &State, host: &str) -> Option<Explanat
                      is the last one reported. Pending changes are applied when the host is back. If your service is down, \
                      contact your operator."
                 ),
-                format!(
+                message!(
+                    "host.unreachable-operator",
                     "The agent of host {host} has been unreachable{when}; check the host, its network and rempart-agent."
                 ),
             ))
@@ -119,7 +123,11 @@ pub(crate) fn explain_host_problem(state: &State, host: &str) -> Option<Explanat
                      running, but this cannot be confirmed. Pending changes are applied when the hypervisor is back. If your \
                      service is down, contact your operator."
                 ),
-                format!("libvirtd on host {host} has not responded{when}: {}", health.reason),
+                message!(
+                    "host.hypervisor-down-operator",
+                    "libvirtd on host {host} has not responded{when}: {}",
+                    health.reason
+                ),
             ))
         }
         HostState::Joining | HostState::Cordoned | HostState::Ready | HostState::Unknown => None,

@@ -287,6 +287,8 @@ impl ClusterVersion {
     pub const WITH_SECOND_FACTORS: ClusterVersion = ClusterVersion(7);
     /// The first version whose audit trail has the addresses of clients, and the values that a request has changed.
     pub const WITH_AUDITED_VALUES: ClusterVersion = ClusterVersion(7);
+    /// The first version whose refusals name a quota of one in the singular.
+    pub(crate) const WITH_SINGULAR_QUOTAS: ClusterVersion = ClusterVersion(7);
     /// The first version whose controllers all read a wrapped root key.
     pub const WITH_WRAPPED_ROOT_KEY: ClusterVersion = ClusterVersion(7);
 

@@ -15,8 +15,9 @@ export const images: typeof en = {
   imageType: "Type",
   imageTypes: { disk: "Disque", iso: "ISO" },
   defaultHardware: "Par défaut (virtio)",
-  isoHint:
-    "L’image sert de CD aux instances. Si l’installateur ne prend pas en charge l’UEFI, utilisez rempart image upload --boot bios.",
+  isoHint: "L’image sert de CD aux instances.",
+  firmware: "Firmware",
+  firmwareHint: "Choisissez BIOS pour un système ou un installateur qui ne prend pas en charge l’UEFI.",
   deleteImageHint: "Les instances créées à partir de cette image sont conservées.",
   pullImage: "Ajouter une distribution",
   distribution: "Distribution",

@@ -7,6 +7,12 @@ export const routing = {
   noGateways: "No NAT gateways yet. Create one if an external service admits only known addresses.",
   createGateway: "Create NAT gateway",
   subnets: "Subnets",
+  addSubnet: "Add subnet",
+  usableAddresses: "Addresses",
+  subnetBlock: "IPv4 block",
+  subnetBlockHint: (network: string, addresses: string) => `A CIDR block inside ${network}. By default, a free one with ${addresses} addresses.`,
+  subnetRouteTable: "Route table",
+  deleteSubnetHint: "A subnet cannot be deleted while it has network interfaces.",
   reroutingWarning:
     "The default route of the subnets will lead to this gateway, which ends their open connections to the internet. This applies only to the IP version of its public IP.",
   noReroutingNote: "Without a subnet, no route changes. You can add routes later on the network’s page.",

@@ -9,6 +9,12 @@ export const routing: typeof en = {
   noGateways: "Aucune passerelle NAT pour le moment. Créez-en une si un service externe n’autorise que des adresses connues.",
   createGateway: "Créer une passerelle NAT",
   subnets: "Sous-réseaux",
+  addSubnet: "Ajouter un sous-réseau",
+  usableAddresses: "Adresses",
+  subnetBlock: "Bloc IPv4",
+  subnetBlockHint: (network, addresses) => `Un bloc CIDR inclus dans ${network}. Par défaut, un bloc libre de ${addresses} adresses.`,
+  subnetRouteTable: "Table de routage",
+  deleteSubnetHint: "Un sous-réseau ne peut pas être supprimé tant qu’il contient des interfaces réseau.",
   reroutingWarning:
     "La route par défaut des sous-réseaux passera par cette passerelle, ce qui interrompra leurs connexions à Internet en cours. Seule la famille d’adresses de son IP publique (IPv4 ou IPv6) est concernée.",
   noReroutingNote: "Sans sous-réseau, aucune route n’est modifiée. Vous pourrez en ajouter depuis la page du réseau.",

@@ -288,6 +288,7 @@ export const tenant: typeof en = {
     "Comprend un sous-réseau pour toutes les zones et une passerelle Internet. Seules les instances d’un même réseau communiquent entre elles.",
   ipv4Range: "Plage IPv4",
   ipv4RangeHint: "Un bloc CIDR tel que 10.20.0.0/16.",
+  firstSubnetHint: (addresses) => `Son premier sous-réseau reçoit ${addresses} adresses. Vous pourrez en ajouter d’autres sur la page du réseau.`,
   providerNetwork: "Réseau fournisseur",
   providerNetworkHint: "Place les instances directement sur ce VLAN du site, avec ses adresses et ses routeurs.",
   notBridged: "Aucun : un réseau privé",
@@ -341,7 +342,8 @@ export const tenant: typeof en = {
   allPorts: "tous les ports",
   allTraffic: "tout le trafic",
   peer: "Source ou destination",
-  peerHint: "Une adresse IP, un bloc CIDR tel que 192.0.2.0/24, ou security-groups/NOM.",
+  peerHint: "Adresses IP, blocs CIDR tels que 192.0.2.0/24, ou security-groups/NOM, séparés par des virgules.",
+  ruleExists: "Le groupe de sécurité contient déjà cette règle.",
   deleteSecurityGroupHint: "Un groupe de sécurité ne peut pas être supprimé tant qu’il est utilisé.",
   createPublicIp: "Réserver une IP publique",
   noPublicIps:

@@ -78,13 +78,14 @@ async function planUpload(tenant: string, file: File | undefined): Promise<Uploa
 
 interface ImageOptions {
   cpuArchitecture: string;
+  boot: string;
   isIso: boolean;
   hardwareProfile: string;
 }
 
-const imageFrom = (source: object, { cpuArchitecture, isIso, hardwareProfile }: ImageOptions): Body => ({
+const imageFrom = (source: object, { cpuArchitecture, boot, isIso, hardwareProfile }: ImageOptions): Body => ({
   ...((isIso || hardwareProfile) && { annotations: { ...(isIso && ISO_ANNOTATIONS), ...hardwareAnnotations(hardwareProfile) } }),
-  spec: { ...source, cpuArchitecture, initializer: isIso ? "none" : "cloudinit-22" },
+  spec: { ...source, cpuArchitecture, boot, initializer: isIso ? "none" : "cloudinit-22" },
 });
 
 const imageOf = (volume: string, options: ImageOptions) => imageFrom({ blockStorageRef: { resource: volume } }, options);
@@ -123,8 +124,8 @@ const requests = (
 ];
 
 export const Upload = dialog(({ tenant }: { tenant: string }) => {
-  const { form, set, bind } = useForm({ name: "", architecture: "amd64", hardwareProfile: "" });
-  const { name, architecture, hardwareProfile } = form;
+  const { form, set, bind } = useForm({ name: "", architecture: "amd64", boot: "UEFI", hardwareProfile: "" });
+  const { name, architecture, boot, hardwareProfile } = form;
   const [file, setFile] = useState<File>();
   const [chosenType, setType] = useState<string>();
   const [progress, setProgress] = useState<number>();
@@ -140,10 +141,10 @@ export const Upload = dialog(({ tenant }: { tenant: string }) => {
   const detected = useLoaded(() => file && inspect(file), [file]);
   const type = chosenType ?? (detected?.isIso ? "iso" : "disk");
   const isIso = type === "iso";
-  const options = { cpuArchitecture: architecture, isIso, hardwareProfile };
+  const options = { cpuArchitecture: architecture, boot, isIso, hardwareProfile };
   const [shownName, sourceFile] = [name || "debian", file?.name ?? "debian.qcow2"];
   const hardwareFlag = flag("--hardware-profile", hardwareProfile);
-  const flags = ["--name", shownName, "--arch", architecture, !isIso && detected?.isIso && "--format=raw", hardwareFlag];
+  const flags = ["--name", shownName, "--arch", architecture, boot === "BIOS" && "--boot=bios", !isIso && detected?.isIso && "--format=raw", hardwareFlag];
   const disabledReason = !file ? t.noFile : file.size > MAX_BYTES ? t.fileTooLarge : undefined;
   return (
     <DialogButton
@@ -175,6 +176,7 @@ export const Upload = dialog(({ tenant }: { tenant: string }) => {
         />
       )}
       <Select label={t.architecture} {...bind("architecture")} options={["amd64", "arm64"]} />
+      <Select label={t.firmware} hint={t.firmwareHint} {...bind("boot")} options={["UEFI", "BIOS"]} />
       <HardwareProfileField empty={t.defaultHardware} {...bind("hardwareProfile")} />
       {progress !== undefined && <progress value={progress} max={1} aria-label={t.uploadImage} />}
     </DialogButton>

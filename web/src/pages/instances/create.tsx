@@ -29,7 +29,7 @@ import { ImageCards, defaultGigabytes, imagesFor, minimumGigabytes } from "./ima
 import { KeyFields, privateKeyError } from "./keys";
 import { isCopy, launchCommand, launchNotes, toFields, toLaunch, type BootSource, type LaunchFields } from "./launch";
 import { loginName, newPassword } from "./login";
-import { Sizes, quotaExceededBy } from "./sizes";
+import { Sizes, quotaExceededBy, smallestFirst } from "./sizes";
 import { Summary } from "./summary";
 
 const COLLECTIONS = { bootVolume: "block-storages", snapshot: "snapshots", backup: "backups" } as const;
@@ -70,11 +70,17 @@ function sourceDefaults(source: BootSource, { images, storageSkus }: Catalogue) 
   };
 }
 
+/** Returns the size to propose. Windows 11 and Windows Server need at least 2 vCPUs and 4 GB. */
+function proposedSize({ skus, usage }: Catalogue, isWindows: boolean): string {
+  const affordable = skus.filter((item) => !quotaExceededBy(item, usage));
+  const enough = affordable.filter(({ spec }) => isWindows && spec.vCPU >= 2 && spec.ram >= 4 && !spec.gpu);
+  return (smallestFirst(enough)[0] ?? defaultOf(affordable) ?? affordable[0] ?? defaultOf(skus))?.metadata.name ?? "";
+}
+
 function initialFields(catalogue: Catalogue, tenant: string): LaunchFields {
-  const affordable = catalogue.skus.filter((item) => !quotaExceededBy(item, catalogue.usage));
   return {
     ...sourceDefaults("image", catalogue),
-    sku: (defaultOf(affordable) ?? affordable[0] ?? defaultOf(catalogue.skus))?.metadata.name ?? "",
+    sku: proposedSize(catalogue, false),
     zone: "",
     network: DEFAULT_NETWORK,
     group: DEFAULT_NETWORK,
@@ -116,6 +122,10 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
   const entered = toLaunch(fields, catalogue.isNew);
   const profile = fields.hardwareProfile || proposedProfile(image);
   const isWindows = isWindowsProfile(profile);
+  useEffect(() => {
+    // A size that the user has chosen stays.
+    if (fields.sku === proposedSize(catalogue, !isWindows)) set({ sku: proposedSize(catalogue, isWindows) });
+  }, [isWindows]);
   const isIgnition = profile === "ignition";
   // The server generates the initial password of a Windows guest, and Ignition cannot read the cloud-config that sets one.
   const asksForCredentials = needsCredentials(image) && !isWindows && !isIgnition;
@@ -162,7 +172,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
     });
   };
   const selectedSku = catalogue.skus.find((item) => item.metadata.name === fields.sku);
-  const diskClass = catalogue.storageSkus.find((item) => item.metadata.name === fields.volumeSku);
+  const diskClass = fields.volumeSku ? catalogue.storageSkus.find((item) => item.metadata.name === fields.volumeSku) : defaultOf(catalogue.storageSkus);
   // The sizes of other sources are not known here. The server checks their quota.
   const bootGB = source === "bootVolume" ? 0 : Number(fields.sizeGB) || (image ? defaultGigabytes(image) : 0);
   const basePrice = sum(sizePrice(prices, selectedSku), priceOf(prices, diskClass, "gigabyte", image ? bootGB : 0));

@@ -49,16 +49,14 @@ function failoverPriorityOf(view: Instance): string {
 async function prepareDeletion(view: Instance, withAllVolumes: boolean): Promise<PreparedAction> {
   const request = withAllVolumes ? deleteRequest(view, []) : deleteRequest(view, await separateVolumes(view), "none");
   const plan = await planWorkflow(request);
-  const volumes = plan.changes.filter(({ ref }) => metadataOf(ref).kind === "block-storage");
-  const [deleted, kept] = ["delete", "keep"].map((wanted) =>
-    volumes
-      .filter(({ action }) => action === wanted)
-      .map(({ ref }) => nameOf(ref))
-      .join(", "),
-  );
+  const namesOf = (kind: string, wanted: string) =>
+    plan.changes.flatMap(({ ref, action }) => (metadataOf(ref).kind === kind && action === wanted ? nameOf(ref) : [])).join(", ");
+  const [deleted, kept, released] = [namesOf("block-storage", "delete"), namesOf("block-storage", "keep"), namesOf("public-ip", "delete")];
   return {
     snippets: { ...deleteEquivalents(view, plan), requests: [request] },
-    sideEffects: [deleted && t.deletesVolumes(deleted), kept && t.keepsVolumes(kept)].filter(Boolean).join(" · "),
+    sideEffects: [deleted && t.deletesVolumes(deleted), kept && t.keepsVolumes(kept), released && t.releasesAddresses(released)]
+      .filter(Boolean)
+      .join(" · "),
     warnings: plan.warnings,
     task: () => runWorkflow(request, plan),
   };
@@ -67,7 +65,7 @@ async function prepareDeletion(view: Instance, withAllVolumes: boolean): Promise
 function BulkActions({ rows }: { rows: Instance[] }) {
   const power = (["start", "stop", "restart"] as const).map((action) => ({
     label: t.powerActions[action],
-    description: action === "start" ? t.bulkStartHint : t.powerHints[action],
+    description: action === "start" ? t.bulkStartHint : `${t.shutdownHints.several} ${t.powerHints[action]}`,
     disabledReason: (view: Instance) => powerDisabledReason(action, view),
     requires: (view: Instance) => powerPermission(action, view),
     prepare: async (view: Instance) => ({ snippets: powerSnippets(action, view), task: () => runPowerAction(action, view) }),

@@ -1,4 +1,4 @@
-// The page of a network: its CIDR blocks and its route tables.
+// The page of a network: its CIDR blocks, its subnets and its route tables.
 
 import { nameOf, resolve, siblings, type Scope } from "../../api/path";
 import { bridgedTo } from "../../api/provider-networks";
@@ -15,6 +15,7 @@ import { State } from "../../components/state";
 import { t } from "../../locales/routing";
 import { ApiMessage } from "../../messages";
 import { AddRoute, ChangeTarget, RemoveRoute } from "./edit-routes";
+import { Subnets } from "./subnets";
 
 export const NetworkDetail = detailPage("network", Content, (name) => t.networkNotFound(name));
 
@@ -39,12 +40,13 @@ function Content({ view, scope }: DetailProps<Network>) {
         )}
         <Fact term={t.created}>{ago(view.metadata.createdAt)}</Fact>
       </dl>
-      {provider ? <p class="note">{t.bridgedNote}</p> : <RouteTables network={view.metadata.ref} scope={scope} />}
+      {provider ? <p class="note">{t.bridgedNote}</p> : <Contents view={view} scope={scope} />}
     </DetailFrame>
   );
 }
 
-function RouteTables({ network, scope }: { network: string; scope: Scope }) {
+function Contents({ view, scope }: { view: Network; scope: Scope }) {
+  const network = view.metadata.ref;
   const { items, current, problem } = useWatch([`${network}/route-tables`, `${network}/subnets`]);
   const all = [...items.values()].sort((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1));
   const inside = <R,>(name: string) => all.filter(({ metadata }) => siblings(metadata.ref) === `${network}/${name}`) as R[];
@@ -54,6 +56,7 @@ function RouteTables({ network, scope }: { network: string; scope: Scope }) {
   return (
     <>
       <ErrorNotice>{problem?.message}</ErrorNotice>
+      {current && <Subnets network={view} tables={tables} subnets={inside<Subnet>("subnets")} />}
       {tables.map((table) => (
         <RouteTable key={table.metadata.ref} table={table} subnets={subnetsOf(table)} scope={scope} />
       ))}

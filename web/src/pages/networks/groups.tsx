@@ -44,7 +44,9 @@ export function Groups({ params }: { params: Params }) {
 function Rules({ view, direction }: { view: SecurityGroup; direction: Rule["direction"] }) {
   const without = (index: number) => (now: SecurityGroup) => {
     const removed = JSON.stringify(view.spec.rules?.[index]);
-    return withSpec(now, { rules: (now.spec.rules ?? []).filter((rule) => JSON.stringify(rule) !== removed) });
+    const rules = now.spec.rules ?? [];
+    const position = rules.findIndex((rule) => JSON.stringify(rule) === removed);
+    return withSpec(now, { rules: rules.filter((_, other) => other !== position) });
   };
   const removeButton = (index: number, rule: EffectiveRule) => (
     <ChangeButton
@@ -62,21 +64,27 @@ function Rules({ view, direction }: { view: SecurityGroup; direction: Rule["dire
   return <RuleList groups={[view]} direction={direction} controls={managerOf(view) ? () => null : removeButton} />;
 }
 
+/** Returns a text that is equal for two rules that differ only in their notes, or in the order of their peers. */
+const meaningOf = ({ direction, version, protocol, ports, icmp, sourceRef }: Rule) =>
+  JSON.stringify([direction, version, protocol, ports?.from, ports?.to, ports?.list, icmp, sourceRef?.map(({ resource }) => resource).sort()]);
+
 const AddRule = dialog(({ view }: { view: SecurityGroup }) => {
   const [direction, setDirection] = useState<Rule["direction"]>("ingress");
   const [protocol, setProtocol] = useState<Protocol | "">("tcp");
   const { form, bind, tick } = useForm({ port: "443", allPorts: false, source: "" });
-  const { port, allPorts, source } = form;
+  const { port, allPorts } = form;
+  const peers = form.source.split(/[\s,;]+/).filter(Boolean);
   const hasPorts = ["tcp", "udp"].includes(protocol);
   const rule: Rule = {
     direction,
     ...(protocol && { protocol }),
     ...(hasPorts && !allPorts && { ports: { from: Number(port) } }),
-    ...(source && { sourceRef: [{ resource: source }] }),
+    ...(peers.length > 0 && { sourceRef: peers.map((resource) => ({ resource })) }),
   };
-  const added = (now: SecurityGroup) => withSpec(now, { rules: [...(now.spec.rules ?? []), rule] });
+  const has = ({ spec }: SecurityGroup) => spec.rules?.some((other) => meaningOf(other) === meaningOf(rule));
+  const added = (now: SecurityGroup) => withSpec(now, has(now) ? {} : { rules: [...(now.spec.rules ?? []), rule] });
   return (
-    <ChangeButton view={view} label={t.addRule} title={t.addRuleTitle(view.metadata.name)} edit={added}>
+    <ChangeButton view={view} label={t.addRule} title={t.addRuleTitle(view.metadata.name)} edit={added} disabledReason={has(view) ? t.ruleExists : undefined}>
       <Select
         label={t.direction}
         value={direction}

@@ -20,6 +20,7 @@ use crate::core::object::Detail;
 use crate::core::object::Object;
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
+use crate::core::version::ClusterVersion;
 
 /// The resource usage of a tenant or workspace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -175,7 +176,9 @@ impl State {
             let after = self.sums_of(owner);
             let describe_excess = |(countable, limit): (&Countable, &u64)| {
                 let (before, after) = (before.amount(*countable), after.amount(*countable));
-                let noun = countable.noun();
+                // Refusals are stored, so they keep their wording until every controller has the new one.
+                let is_singular = *limit == 1 && self.core.version >= ClusterVersion::WITH_SINGULAR_QUOTAS;
+                let noun = if is_singular { countable.singular_noun() } else { countable.noun() };
                 (after > before && after > *limit).then(|| {
                     message!("quota.usage", "{limit} {noun} ({before} in use, {after} with this request)")
                 })

@@ -73,20 +73,25 @@ pub(crate) fn explain(state: &State, object: &Object, host: &HostDetail) -> Opti
     match host_state(object, host) {
         HostState::Revoked => both(
             "Revoked",
-            format!(
+            message!(
+                "host.identity-revoked",
                 "The identity of {name} was revoked. Its agent is rejected, but its guests may still be running. Enrol it with \
                  a new token to readmit it, or delete it once it is empty."
-            )
-            .into(),
+            ),
         ),
         HostState::Joining if host.identity.is_none() => both(
             "Joining",
-            format!("{name} has not enrolled yet; create a join token for it and start its agent.").into(),
+            message!(
+                "host.not-enrolled",
+                "{name} has not enrolled yet; create a join token for it and start its agent."
+            ),
         ),
         HostState::Joining => both(
             "Joining",
-            format!("{name} has enrolled, but its agent has not connected yet; check that rempart-agent is running on it."
-            ).into(),
+            message!(
+                "host.not-connected",
+                "{name} has enrolled, but its agent has not connected yet; check that rempart-agent is running on it."
+            ),
         ),
         HostState::Unreachable if host.fence.is_some() && state.on_host(name).next().is_none() => both(
             "Fenced",
@@ -111,18 +116,23 @@ pub(crate) fn explain(state: &State, object: &Object, host: &HostDetail) -> Opti
         ),
         HostState::Unreachable => both(
             "Unreachable",
-            format!(
+            message!(
+                "host.agent-unreachable",
                 "The agent of {name} has been unreachable{}. Its guests may still be running. Check the host, its network and \
                  rempart-agent.",
                 since(host.since)
-            )
-            .into(),
+            ),
         ),
         HostState::NoHypervisor => {
             let health = &host.report.hypervisor;
             both(
                 "HypervisorUnavailable",
-                format!("libvirtd has not responded{}: {}", since(health.since), health.reason).into(),
+                message!(
+                    "host.libvirt-silent",
+                    "libvirtd has not responded{}: {}",
+                    since(health.since),
+                    health.reason
+                ),
             )
         }
         HostState::Cordoned | HostState::Ready
@@ -138,18 +148,26 @@ pub(crate) fn explain(state: &State, object: &Object, host: &HostDetail) -> Opti
             let names: Vec<_> = unexpected.iter().map(|domain| domain.name.as_str()).collect();
             both(
                 "UnexpectedDomains",
-                format!("{} unmanaged libvirt domains, left untouched: {}", names.len(), names.join(", ")).into(),
+                message!(
+                    "host.unmanaged-domains",
+                    "These libvirt domains are not managed by Rempart, and are left untouched: {}",
+                    names.join(", ")
+                ),
             )
         }
         HostState::Cordoned if host.drain.is_some() => both(
             "Cordoned",
-            format!("{name} is being drained: its instances and volumes move to other hosts. Uncordon it to end the drain."
-            ).into(),
+            message!(
+                "host.being-drained",
+                "{name} is being drained: its instances and volumes move to other hosts. Uncordon it to end the drain."
+            ),
         ),
         HostState::Cordoned => both(
             "Cordoned",
-            format!("{name} is cordoned: it accepts no new instances, and existing ones are unaffected. Uncordon it to resume placement."
-            ).into(),
+            message!(
+                "host.cordoned",
+                "{name} is cordoned: it accepts no new instances, and existing ones are unaffected. Uncordon it to resume placement."
+            ),
         ),
         HostState::Ready | HostState::Unknown => None,
     }

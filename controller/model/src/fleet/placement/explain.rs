@@ -51,12 +51,12 @@ pub(crate) fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -
     let tenant = if verdict.refusals.keys().any(|rule| matches!(rule, PlacementRule::Agent(_))) {
         message!(
             "agent.no-host",
-            "No host can currently run this instance: {counts}. It waits for an operator to upgrade those agents."
+            "No host can currently run this instance. Excluded hosts: {counts}. It waits for an operator to upgrade those agents."
         )
     } else {
         message!(
             "placement.no-fit",
-            "No host can currently run this instance: {counts}. It will be placed as soon as one can; a smaller SKU or another zone may \
+            "No host can currently run this instance. Excluded hosts: {counts}. It will be placed as soon as one can; a smaller SKU or another zone may \
              be available immediately."
         )
     };
@@ -110,7 +110,7 @@ fn explain_gathering(state: &State, instance: &Object, step: GatherStep<'_>) -> 
             let verdict = demand.gathering_verdict(state, &volumes);
             let message = message!(
                 "gather.no-capacity",
-                "No host can currently run this instance: {}. It will be placed as soon as one can, and its volumes will be moved there.",
+                "No host can currently run this instance. Excluded hosts: {}. It will be placed as soon as one can, and its volumes will be moved there.",
                 counts(&verdict)
             );
             ("NoHost", message, message!("placement.by-host", "By host: {}.", by_name(&verdict)))

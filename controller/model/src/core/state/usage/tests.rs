@@ -65,13 +65,13 @@ fn each_quota_is_enforced() {
     world.created(&in_w1(Kind::PublicIp, "ip"), json!({"version": "IPv4"}));
     world.created(&in_w1(Kind::Nic, "nic"), nic());
     for (countable, quota, urn, spec) in [
-        ("1 instances", json!({"instances": 1}), instance("b"), instance_spec("v2")),
-        ("1 vCPUs", json!({"vCPU": 1}), instance("b"), instance_spec("v2")),
+        ("1 instance", json!({"instances": 1}), instance("b"), instance_spec("v2")),
+        ("1 vCPU", json!({"vCPU": 1}), instance("b"), instance_spec("v2")),
         ("1 GB of memory", json!({"ramGB": 1}), instance("b"), instance_spec("v2")),
         ("2 volumes", json!({"volumes": 2}), volume("v3"), volume_spec(1)),
         ("4 GB of storage", json!({"storageGB": 4}), volume("v3"), volume_spec(1)),
         ("5 GB of storage", json!({"storageGB": 5}), volume("v2"), volume_spec(4)),
-        ("1 public IPs", json!({"publicIps": 1}), in_w1(Kind::PublicIp, "b"), json!({"version": "IPv4"})),
+        ("1 public IP", json!({"publicIps": 1}), in_w1(Kind::PublicIp, "b"), json!({"version": "IPv4"})),
         ("2 NIC addresses", json!({"addresses": 2}), in_w1(Kind::Nic, "b"), nic()),
         ("9 resources", json!({"resources": 9}), workspace("w2"), json!({})),
     ] {
@@ -111,7 +111,7 @@ fn workspace_has_its_own_quota() {
         &mut world,
         &volume("v2"),
         volume_spec(1),
-        "workspace w1 of tenant t1 is limited to 1 volumes (1 in use",
+        "workspace w1 of tenant t1 is limited to 1 volume (1 in use",
     );
     world.created(&Urn::in_workspace(Kind::BlockStorage, "t1", "w2", "v2"), volume_spec(1));
     limit(&mut world, json!({"volumes": 2}));
@@ -256,4 +256,14 @@ fn the_shared_tenant_is_neither_suspended_nor_deleted() {
     let refusal = world.put(&shared, json!({"owners": ["operator"], "suspended": true})).unwrap_err();
     assert_eq!(refusal.sources[0].pointer, "/spec/suspended");
     assert!(world.delete(&shared).unwrap_err().detail.contains("is the shared tenant"));
+}
+
+#[test]
+fn quota_of_one_is_named_in_the_singular_from_version_7() {
+    let mut world = World::at(6).hostless();
+    world.created(&volume("v1"), volume_spec(1));
+    limit(&mut world, json!({"volumes": 1}));
+    over_quota(&mut world, &volume("v2"), volume_spec(1), "is limited to 1 volumes (");
+    world.upgrade(7);
+    over_quota(&mut world, &volume("v2"), volume_spec(1), "is limited to 1 volume (");
 }
