@@ -103,6 +103,7 @@ async fn event_reaches_a_confirmed_address_and_a_signed_webhook() {
         (&requests[0]["signed"], &requests[0]["body"]["type"]),
         (&json!(true), &json!("credentials.changed"))
     );
+    assert_eq!(requests[0]["recent"], true);
     assert_eq!(delivered(&fixture.alice, "flaky").await["attempts"], 2);
     assert!(fixture.rempart("channel history flaky").contains("credentials.changed"));
     assert_eq!(fixture.receivers.received("other@example.eu", 1).await.len(), 1);

@@ -133,7 +133,7 @@ async fn gateway_and_route_are_deleted_in_french(fixture: &Fixture, axe: &str) {
     check_open_page(browser, axe, "a network in French", false).await;
     fixture.click_in_row("198.51.100.0/24", "Retirer").await;
     fixture.confirm("Retirer").await;
-    let is_restored = "const text = document.querySelector('tbody').textContent;
+    let is_restored = "const text = [...document.querySelectorAll('tbody')].at(-1).textContent;
         return text.includes('0.0.0.0/0') && !text.includes('passerelle NAT')";
     browser.wait_until("only the original routes to remain", is_restored).await;
 }

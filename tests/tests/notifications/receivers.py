@@ -51,10 +51,11 @@ class Webhook(BaseHTTPRequestHandler):
         id, sent_at = self.headers["webhook-id"], self.headers["webhook-timestamp"]
         key = base64.b64decode((directory / "secret").read_text().removeprefix("whsec_"))
         expected = base64.b64encode(hmac.digest(key, f"{id}.{sent_at}.".encode() + body, "sha256")).decode()
-        is_signed = self.headers["webhook-signature"] == f"v1,{expected}" and abs(time.time() - int(sent_at)) < 300
+        is_signed = self.headers["webhook-signature"] == f"v1,{expected}"
+        is_recent = abs(time.time() - int(sent_at)) < 300
         is_first = id not in seen
         seen.add(id)
-        report(path=self.path, id=id, signed=is_signed, body=json.loads(body))
+        report(path=self.path, id=id, signed=is_signed, recent=is_recent, body=json.loads(body))
         if self.path == "/hang" and is_first:
             threading.Event().wait()
         self.send_response({"/redirect": 307, "/flaky": 503 if is_first else 204}.get(self.path, 204))
