@@ -12,6 +12,7 @@ mod filter;
 mod internet;
 mod liveness;
 mod local_source;
+pub(super) mod ports;
 mod routers;
 
 use std::net::IpAddr;

@@ -3,7 +3,7 @@
 //! The warnings compare two states, so every request that has the same effect gets the same ones, from every client. They name only
 //! what the caller may read. `apply` never depends on them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::{Kind, Urn};
 
@@ -44,6 +44,7 @@ impl State {
         }
         let mut warnings = self.balancer_warnings(before, written.into_iter(), actor);
         warnings.extend(change.closed_addresses());
+        warnings.extend(change.closed_ports());
         warnings.extend(change.lost_routers());
         warnings.extend(change.broken_references().into_iter().take(MAX_LISTED));
         warnings
@@ -96,6 +97,35 @@ impl Change<'_> {
             "route.closes-public-ips",
             "the public IPs of these NICs are no longer reachable from the whole internet: {nics}"
         ))
+    }
+
+    /// Describes the ports at the public addresses of instances that security groups close to the internet, or to a part of it.
+    fn closed_ports(&self) -> Vec<Message> {
+        let on_path = [Kind::Instance, Kind::Nic, Kind::SecurityGroup, Kind::SecurityGroupRule];
+        let is_edited = |old: &&Object| self.after.get(&old.urn).is_some_and(|new| new.spec != old.spec);
+        let updated =
+            self.updated.iter().copied().filter(|old| on_path.contains(&old.urn.kind())).filter(is_edited);
+        let causes = updated.chain(self.deleted_of(Kind::SecurityGroupRule));
+        let networks: BTreeSet<Urn> = causes.flat_map(|old| self.before.networks_with(old)).collect();
+        let mut closed: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for network in &networks {
+            let earlier = self.before.open_ports(network);
+            for (holder, now) in self.after.open_ports(network) {
+                let ports = earlier.get(&holder).map(|before| before.closed_in(&now)).unwrap_or_default();
+                let (instance, _) = holder;
+                if !ports.is_empty() && self.is_readable(&instance) {
+                    closed.entry(ports).or_default().insert(instance.name().to_owned());
+                }
+            }
+        }
+        let warning = |(ports, instances): (String, BTreeSet<String>)| {
+            message!(
+                "group.warning-ports-closed",
+                "the security groups close {ports} to clients on the internet that could reach these instances: {}",
+                list_names(instances.into_iter())
+            )
+        };
+        closed.into_iter().map(warning).take(MAX_LISTED).collect()
     }
 
     /// Describes the routes that remain, but whose instance or gateway no longer forwards their packets.

@@ -1,6 +1,7 @@
 //! Security groups as hosts apply them.
 
 mod effective;
+mod open_ports;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -8,6 +8,7 @@ use rempart_api::effective_rules::Exposure;
 use rempart_api::network::{Direction, Protocol};
 use rempart_api::trace::Connection;
 
+use super::ports::{ALL_PORTS, PortRange, format_ranges, intersection, merged};
 use super::{TraceResult, Tracer, blocked};
 use crate::core::cidr_block::{CidrBlock, number_of};
 use crate::core::message::Message;
@@ -17,14 +18,6 @@ use crate::network::policy::exposure;
 const ICMP: u32 = 1;
 const TCP: u32 = 6;
 const UDP: u32 = 17;
-
-/// First and last port.
-type PortRange = (u16, u16);
-
-const ALL_PORTS: PortRange = (1, u16::MAX);
-
-/// Port ranges that a message lists at most.
-const MAX_LISTED: usize = 20;
 
 /// The packets that are traced. Without a port the question is whether any port is open, and each filter narrows the ports down.
 pub(super) struct Traffic {
@@ -217,34 +210,4 @@ fn admits_peer(rule: &DesiredRule, blocks: &[CidrBlock], groups: &[DesiredGroup]
     }
     blocks.iter().any(|block| block.contains_address(peer))
         || groups.iter().any(|group| referenced.contains(&group.uid) && group.members.contains(&peer))
-}
-
-/// Sorts ranges and joins those that overlap or adjoin.
-fn merged(mut ranges: Vec<PortRange>) -> Vec<PortRange> {
-    ranges.sort_unstable();
-    ranges.dedup_by(|next, previous| {
-        let joins = next.0 <= previous.1.saturating_add(1);
-        if joins {
-            previous.1 = previous.1.max(next.1);
-        }
-        joins
-    });
-    ranges
-}
-
-/// Intersects two lists of sorted, disjoint ranges.
-fn intersection(one: &[PortRange], other: &[PortRange]) -> Vec<PortRange> {
-    let common = one.iter().flat_map(|&(first, last)| {
-        let from = other.partition_point(|range| range.1 < first);
-        let overlapping = other[from..].iter().take_while(move |range| range.0 <= last);
-        overlapping.map(move |range| (range.0.max(first), range.1.min(last)))
-    });
-    common.collect()
-}
-
-fn format_ranges(ranges: &[PortRange]) -> String {
-    let text =
-        |(first, last): &PortRange| if first == last { first.to_string() } else { format!("{first}-{last}") };
-    let more = (ranges.len() > MAX_LISTED).then(|| "...".to_owned());
-    ranges.iter().take(MAX_LISTED).map(text).chain(more).collect::<Vec<_>>().join(", ")
 }

@@ -45,3 +45,33 @@ fn detached_address_warns_and_moved_one_does_not() {
     assert_eq!(world.plan(&address, "move", json!({ "instance": "green" })).unwrap().warnings, [""; 0]);
     assert!(world.plan(&address, "move", json!({})).unwrap().warnings[0].contains("no longer reachable"));
 }
+
+#[test]
+fn security_groups_warn_of_the_ports_that_they_close_to_the_internet() {
+    let mut world = World::for_workflows();
+    world.launched("web", json!({ "network": { "publicIp": true } }));
+    world.launched("private", json!({}));
+    let group = in_workspace(Kind::SecurityGroup, "default");
+    let rule = |ports: Value, peer: &str| json!({ "direction": "ingress", "protocol": "tcp", "ports": ports, "sourceRef": [peer] });
+    let mut change = |urn: &Urn, spec: Value| {
+        let before = world.state.clone();
+        world.updated(urn, spec);
+        assert_eq!(world.state.service_warnings(&before, [urn].into_iter(), "stranger"), [""; 0]);
+        world.state.service_warnings(&before, [urn].into_iter(), &world.actor).concat()
+    };
+    let (wide, web) = (json!({ "from": 1, "to": 100 }), json!({ "from": 80 }));
+    for (rules, closed) in [
+        (json!([rule(wide.clone(), "0.0.0.0/0"), rule(json!({ "from": 5432 }), "10.0.0.0/8")]), ""),
+        (json!([rule(wide, "0.0.0.0/0")]), ""),
+        (json!([rule(web.clone(), "0.0.0.0/0")]), "tcp 1-79, 81-100"),
+        (json!([rule(web, "198.51.100.0/24")]), "tcp 80"),
+    ] {
+        let warnings = change(&group, json!({ "rules": rules }));
+        let expected = format!(
+            "the security groups close {closed} to clients on the internet that could reach these instances: web"
+        );
+        assert_eq!(warnings, if closed.is_empty() { "" } else { &expected });
+    }
+    let nic = json!({ "subnetRef": "networks/default/subnets/default", "publicIpRefs": ["web"], "securityGroupRefs": [] });
+    assert!(change(&in_workspace(Kind::Nic, "web"), nic).contains("close tcp 80"));
+}
