@@ -60,6 +60,7 @@ struct StoredOutcome {
     fields: Vec<FieldChange>,
     #[serde(default)]
     tenant_fields: Vec<FieldChange>,
+    tenant_reason: Option<String>,
 }
 
 impl StoredOutcome {
@@ -129,11 +130,12 @@ pub(crate) fn leaf(row: &AuditRow, values_key: &hmac::Key) -> String {
     let at = Timestamp::from_unix_ms(*at_ms);
     // Operators and the log server read leaves, so these have only a digest of the values of tenants' resources. The key and
     // the request id keep anyone from confirming a guess, also by making the same change in a tenant of their own.
-    let outcome = match outcome.split_once(r#","tenantFields":"#) {
-        Some((start, values)) => {
-            let values = values.strip_suffix('}').unwrap_or(values);
-            let digest = hex::encode(hmac::sign(values_key, format!("{request_id} {values}").as_bytes()));
-            format!(r#"{start},"tenantFieldsDigest":"{digest}"}}"#)
+    let reserved =
+        [r#","tenantFields":"#, r#","tenantReason":"#].into_iter().find_map(|member| outcome.find(member));
+    let outcome = match reserved.map(|position| outcome.split_at(position)) {
+        Some((start, end)) => {
+            let digest = hex::encode(hmac::sign(values_key, format!("{request_id}{end}").as_bytes()));
+            format!(r#"{start},"tenantDigest":"{digest}"}}"#)
         }
         None => outcome.clone(),
     };
@@ -152,6 +154,6 @@ fn bytes_of_a_leaf_are_frozen() {
     );
     assert_eq!(leaf(&row, &key), expected);
     let row = AuditRow { outcome: r#"{"accepted":true,"tenantFields":[]}"#.to_owned(), ..row };
-    let end = r#"{"accepted":true,"tenantFieldsDigest":"e9f212880a7cb46614f9c1441554bcf5341304295d2edf967cfcb08dcce462e5"}}"#;
+    let end = r#"{"accepted":true,"tenantDigest":"11ef580152240ce929118907f0f76af18a5440b56744401cdcff1d789cc8b965"}}"#;
     assert!(leaf(&row, &key).ends_with(end), "{}", leaf(&row, &key));
 }

@@ -195,3 +195,36 @@ async fn restore_keeps_the_checkpoints_before_its_backup_and_explains_later_ones
     let error = fixture.rempart("audit verify kept lost new").unwrap_err();
     assert!(error.contains("was restored since") && !error.contains("was changed"), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn values_of_a_tenant_reach_only_its_readers_and_are_still_signed() {
+    let settings = [("REMPART_TRUSTED_PROXIES", "127.0.0.1/32")];
+    let fixture = Fixture::start(tempfile::tempdir().expect("a directory"), 1, &settings).await;
+    let alice = &fixture.alice;
+    alice.put(&workspace("prod"), &json!({})).await.expect("a workspace");
+    let grant = json!({ "spec": { "subs": ["canary-sub"], "roles": ["seca.workspace-viewer"], "scopes": [{ "workspaces": ["gone"] }] } });
+    alice.put(&workspace("gone"), &json!({})).await.expect("a workspace");
+    alice.put(&Urn::in_tenant(Kind::RoleAssignment, "acme", "viewer"), &grant).await.expect("a role");
+    alice.delete(&workspace("gone")).await.expect("deleted");
+    let group = Urn::in_workspace(Kind::SecurityGroup, "acme", "prod", "web");
+    let body = json!({ "spec": { "rules": [{ "direction": "ingress", "sourceRef": ["canary-peer"] }] } });
+    let request = reqwest::Client::builder().no_proxy().build().expect("a client");
+    let request = request.put(format!("{}/providers/{group}", fixture.cluster.layout.url(1))).json(&body);
+    let request = request.bearer_auth(fixture.cluster.layout.token("alice").expect("a token"));
+    let response =
+        request.header("x-forwarded-for", "198.51.100.1, 192.0.2.7").send().await.expect("an answer");
+    assert!(response.status().is_client_error());
+    assert_eq!(fixture.refusals(1).await[0].address, "192.0.2.7".parse().ok());
+    fixture.write_and_sign("signed").await;
+
+    let own = fixture.rempart("audit").expect("a table");
+    for expected in ["added canary-sub to spec.subs", "removed canary-sub from spec.subs", "canary-peer"] {
+        assert!(own.contains(expected), "{expected}: {own}");
+    }
+    let leaves = json!(fixture.operator.audit_leaves(None, 0).await.expect("leaves")).to_string();
+    let all = fixture.rempart("audit --all-tenants -o json").expect("entries") + &leaves;
+    assert!(all.contains("tenantDigest") && all.contains("spec.owners") && !all.contains("canary"), "{all}");
+    fixture.rempart("audit verify signed").expect("intact");
+    fixture.sql("UPDATE audit SET outcome = replace(outcome::text, 'canary-sub', 'other')::json");
+    assert!(fixture.rempart("audit verify signed").unwrap_err().contains("does not match"));
+}

@@ -71,8 +71,11 @@ impl AuditReader<'_> {
             tenant.is_some_and(|tenant| tenant.created_at <= at)
                 && self.state.is_allowed(self.subject, &urn, VerbSet::GET)
         };
-        if !outcome.tenant_fields.is_empty() && row.subject.parse().is_ok_and(may_read) {
+        let mut reason = outcome.refusal.map(|refusal| refusal.detail);
+        let has_reserved = !outcome.tenant_fields.is_empty() || outcome.tenant_reason.is_some();
+        if has_reserved && row.subject.parse().is_ok_and(may_read) {
             outcome.fields = outcome.tenant_fields;
+            reason = outcome.tenant_reason;
         }
         AuditEntry {
             index: row.log_index.cast_unsigned(),
@@ -84,7 +87,7 @@ impl AuditReader<'_> {
             action: row.action,
             subject: row.subject,
             accepted: outcome.accepted,
-            reason: outcome.refusal.map(|refusal| refusal.detail),
+            reason,
             changes: outcome.changes,
             fields: outcome.fields,
         }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use rempart_api::Urn;
 use rempart_api::audit::{AuditChange, FieldChange};
-use rempart_model::{Outcome, RefusedCall, SHARED_TENANT};
+use rempart_model::{ClusterVersion, Outcome, RefusedCall, SHARED_TENANT, State, message};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -26,9 +26,13 @@ pub(super) struct RecordedOutcome {
     /// The changed values of a resource that operators manage.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     fields: Vec<FieldChange>,
-    /// Those of a tenant's resource, which operators may not read. It must be the last member, because a leaf has its digest instead.
+    /// Those of a tenant's resource, which operators may not read. A row has at most one of the members whose names begin with
+    /// `tenant`, as its last, and its leaf has a digest instead.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     tenant_fields: Vec<FieldChange>,
+    /// The reason for a refusal that may quote such values.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tenant_reason: Option<String>,
 }
 
 impl RecordedOutcome {
@@ -51,12 +55,31 @@ impl RecordedOutcome {
     }
 
     pub(super) fn set_fields(&mut self, resource: &Urn, fields: Vec<FieldChange>) {
-        if ["", SHARED_TENANT].contains(&resource.tenant()) {
-            self.fields = fields;
-        } else {
+        if is_tenants(resource) {
             self.tenant_fields = fields;
+        } else {
+            self.fields = fields;
         }
     }
+
+    /// Reserves the reason for a refusal to the readers of a tenant's resource, unless it is only a lack of permissions.
+    pub(super) fn reserve_reason(&mut self, state: &State, subject: &str) {
+        let is_reserved = state.core().version >= ClusterVersion::WITH_AUDITED_VALUES
+            && self.status != Some(403)
+            && subject.parse().is_ok_and(|resource| is_tenants(&resource));
+        if let Some(refusal) = self.refusal.as_mut().filter(|_| is_reserved) {
+            self.tenant_reason = refusal["detail"].as_str().map(str::to_owned);
+            let why = message!(
+                "audit.reason-reserved",
+                "the reason is shown only to those who may read the resource"
+            );
+            *refusal = json!({ "detail": why.to_string() });
+        }
+    }
+}
+
+fn is_tenants(resource: &Urn) -> bool {
+    !["", SHARED_TENANT].contains(&resource.tenant())
 }
 
 #[test]

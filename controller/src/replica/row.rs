@@ -114,6 +114,7 @@ pub(super) fn audit_rows(
         // A tenant gets the copies of an account's event merely by naming that account, and must not learn where its person is.
         let is_copy = matches!(envelope.command, Command::User(_)) && ordinal > 0;
         let mut recorded = RecordedOutcome::new(outcome, envelope.address.filter(|_| !is_copy));
+        recorded.reserve_reason(state, &subject);
         if let Some(change) = changed.get(&subject) {
             let (before, after) = (change.before.as_deref(), change.after.as_deref());
             if let ("put", Some(after)) = (action, after) {
@@ -174,6 +175,11 @@ fn rows_about_the_trail(
     let at_ms = state.core().clock.unix_ms();
     match command {
         AuditCommand::Refused(calls) => {
+            let outcome_of = |call: &RefusedCall| {
+                let mut recorded = RecordedOutcome::of_refused_call(call);
+                recorded.reserve_reason(state, &call.subject);
+                to_text(&recorded)
+            };
             let row = |(call, ordinal): (&RefusedCall, i32)| AuditRow {
                 log_index,
                 ordinal,
@@ -182,7 +188,7 @@ fn rows_about_the_trail(
                 actor: call.actor.clone(),
                 action: call.action.clone(),
                 subject: call.subject.clone(),
-                outcome: to_text(&RecordedOutcome::of_refused_call(call)),
+                outcome: outcome_of(call),
             };
             // A request that has reached the log already has its own row.
             calls.iter().filter(|call| state.answer_to(call.request_id).is_none()).zip(0..).map(row).collect()
