@@ -1,6 +1,6 @@
 """The demo's mail server and webhook receiver. Prints each message, and shows all of them to a GET, the newest first.
 
-Arguments: the address and the port of the mail server, which has the same port as the receiver, and the address of the receiver.
+Arguments: the address of the mail server, the port of both, and the address of the receiver.
 """
 
 import email

@@ -72,7 +72,8 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
     let (instance, connection) = Connection::between(&trace.from, &trace.to, Some(protocol), trace.port);
     let from = session.urn(Kind::Instance, &name_in_path(instance))?;
     let found = session.client.trace(&from, &connection).await;
-    let found = found.map_err(|error| session.failure("trace a connection from", &from, &error))?;
+    let action = if connection.inbound { "trace a connection to" } else { "trace a connection from" };
+    let found = found.map_err(|error| session.failure(action, &from, &error))?;
     if session.screen.shows_tables() {
         session.screen.print(&format_trace(&found))?;
     } else {

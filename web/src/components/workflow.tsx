@@ -13,7 +13,7 @@ import { t } from "../locales";
 import { kindLabel } from "../locales/kinds";
 import { ErrorNotice } from "./button";
 import { cliIn, type Snippets } from "./commands";
-import { DialogButton, errorMessage, type DialogButtonProps } from "./dialog";
+import { DialogButton, errorMessage, type Attempt, type DialogButtonProps } from "./dialog";
 import { money } from "./format";
 import { dialog } from "./opening";
 import { deletionBlocker } from "./resource";
@@ -75,6 +75,8 @@ export const ChangeList = ({ plan }: Pick<Preview, "plan">) => (
   </ul>
 );
 
+const shownPart = (plan: Plan | undefined) => JSON.stringify([plan?.changes, plan?.warnings, plan?.monthlyCost]);
+
 export type WorkflowButtonProps = Omit<DialogButtonProps, "task" | "snippets"> & {
   /** The workflow's request, or `undefined` while the form is incomplete. */
   request: Request | undefined;
@@ -96,12 +98,15 @@ export const WorkflowButton = dialog(({
 }: WorkflowButtonProps) => {
   const { reload, ...preview } = usePreview(useContext(Dormant) ? undefined : request);
   const { plan, problem, isLoading } = preview;
-  const task = () =>
-    runWorkflow(request!, plan).catch((error: unknown) => {
+  const task = async ({ accepted }: Attempt) => {
+    // A concurrent change gives the plan another id. If the user has accepted that change and would see the same plan, it goes ahead.
+    const latest = accepted.length && !props.danger ? await planWorkflow(request!) : plan;
+    await runWorkflow(request!, shownPart(latest) === shownPart(plan) ? latest : plan).catch((error: unknown) => {
       if (!isPlanChanged(error)) throw error;
       reload();
       throw new Error(t.errors.planChanged);
     });
+  };
   return (
     <DialogButton
       {...props}

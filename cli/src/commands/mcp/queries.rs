@@ -54,7 +54,8 @@ pub(super) async fn trace(session: &Session<'_>, way: &TraceArgs) -> Result<Stri
     let (instance, connection) = way.connection();
     let from = session.urn(Kind::Instance, &name_in_path(instance))?;
     let found = session.client.trace(&from, &connection).await;
-    let found = found.map_err(|error| session.failure("trace a connection from", &from, &error))?;
+    let action = if connection.inbound { "trace a connection to" } else { "trace a connection from" };
+    let found = found.map_err(|error| session.failure(action, &from, &error))?;
     let end = if found.passes {
         "The connection is allowed; it succeeds if a service is listening."
     } else if found.is_unknown() {

@@ -316,6 +316,7 @@ export const tenant = {
   peer: "Source or destination",
   peerHint: "IP addresses, CIDR blocks such as 192.0.2.0/24, or security-groups/NAME, separated by commas.",
   ruleExists: "The security group already has this rule.",
+  peerMissing: "Enter an address, or empty the field to allow every address.",
   deleteSecurityGroupHint: "A security group cannot be deleted while it is in use.",
   createPublicIp: "Create public IP",
   noPublicIps: "No public IPs yet. A new instance gets one by default, which makes it reachable from the internet.",
@@ -323,8 +324,8 @@ export const tenant = {
   loadBalancer: "Load balancer",
   chooseBalancer: "Enter the name of a load balancer.",
   editSources: "Edit sources",
-  movePublicIpHint: "The current instance will no longer be reachable at this address.",
-  detachPublicIpHint: "The instance will no longer be reachable at this address. The address remains reserved for you.",
+  movePublicIpHint: "The current instance or load balancer will no longer be reachable at this address.",
+  detachPublicIpHint: "Its instance or load balancer will no longer be reachable at this address. The address remains reserved for you.",
   deletePublicIpHint: "The address will be released and may be allocated to someone else.",
 
   // Maintenance

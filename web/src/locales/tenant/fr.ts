@@ -344,6 +344,7 @@ export const tenant: typeof en = {
   peer: "Source ou destination",
   peerHint: "Adresses IP, blocs CIDR tels que 192.0.2.0/24, ou security-groups/NOM, séparés par des virgules.",
   ruleExists: "Le groupe de sécurité contient déjà cette règle.",
+  peerMissing: "Saisissez une adresse, ou videz le champ pour toutes les autoriser.",
   deleteSecurityGroupHint: "Un groupe de sécurité ne peut pas être supprimé tant qu’il est utilisé.",
   createPublicIp: "Réserver une IP publique",
   noPublicIps:
@@ -353,7 +354,7 @@ export const tenant: typeof en = {
   chooseBalancer: "Saisissez le nom d’un répartiteur de charge.",
   editSources: "Modifier les sources",
   movePublicIpHint: "L’instance actuelle ne sera plus accessible à cette adresse.",
-  detachPublicIpHint: "L’instance ne sera plus accessible à cette adresse. L’adresse vous reste réservée.",
+  detachPublicIpHint: "L’instance ou le répartiteur de charge ne sera plus accessible à cette adresse. L’adresse vous reste réservée.",
   deletePublicIpHint: "L’adresse sera libérée et pourra être attribuée à un autre client.",
 
   // Maintenance

@@ -74,6 +74,8 @@ const AddRule = dialog(({ view }: { view: SecurityGroup }) => {
   const { form, bind, tick } = useForm({ port: "443", allPorts: false, source: "" });
   const { port, allPorts } = form;
   const peers = form.source.split(/[\s,;]+/).filter(Boolean);
+  // A separator that is left over must not open the port to everyone.
+  const sourceError = form.source.trim() && !peers.length ? t.peerMissing : undefined;
   const hasPorts = ["tcp", "udp"].includes(protocol);
   const rule: Rule = {
     direction,
@@ -84,7 +86,7 @@ const AddRule = dialog(({ view }: { view: SecurityGroup }) => {
   const has = ({ spec }: SecurityGroup) => spec.rules?.some((other) => meaningOf(other) === meaningOf(rule));
   const added = (now: SecurityGroup) => withSpec(now, has(now) ? {} : { rules: [...(now.spec.rules ?? []), rule] });
   return (
-    <ChangeButton view={view} label={t.addRule} title={t.addRuleTitle(view.metadata.name)} edit={added} disabledReason={has(view) ? t.ruleExists : undefined}>
+    <ChangeButton view={view} label={t.addRule} title={t.addRuleTitle(view.metadata.name)} edit={added} disabledReason={has(view) ? t.ruleExists : sourceError}>
       <Select
         label={t.direction}
         value={direction}

@@ -1,7 +1,7 @@
 // A form that traces one connection, for workspaces too large to draw and for addresses that are not in the diagram.
 
 import { useState } from "preact/hooks";
-import { get } from "../../api/call";
+import { Problem, get } from "../../api/call";
 import type { Scope } from "../../api/path";
 import type { Trace } from "../../api/resource";
 import { useTask } from "../../components/dialog";
@@ -13,6 +13,11 @@ import { t } from "../../locales/tenant";
 import { tracePath } from "./trace";
 import { Outcome } from "./outcome";
 
+/** The API has one parameter for either end, so its name would mislead. The reason quotes the value. */
+function withoutFieldName(error: unknown): never {
+  throw error instanceof Problem && error.fieldErrors[0] ? new Error(error.fieldErrors[0].reason) : error;
+}
+
 export function TraceForm({ scope }: { scope: Scope }) {
   const [from, setFrom] = useState("");
   const [to, setTo] = useState("");
@@ -23,7 +28,7 @@ export function TraceForm({ scope }: { scope: Scope }) {
   const submit = (event: Event) => {
     event.preventDefault();
     setTrace(undefined);
-    void run(async () => setTrace(await get<Trace>(tracePath(scope, { from: from.trim(), to: to.trim(), protocol, port }))));
+    void run(() => get<Trace>(tracePath(scope, { from: from.trim(), to: to.trim(), protocol, port })).then(setTrace, withoutFieldName));
   };
   return (
     <form onSubmit={submit} onInput={() => setTrace(undefined)}>
