@@ -76,7 +76,7 @@ pub struct AuditEntry {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FieldChange {
-    /// The path in the resource, such as `spec.quota.vCPU` or `labels.tier`. `...` stands for further changes, past the first 50.
+    /// The path in the resource, such as `spec.quota.vCPU` or `labels.tier`. `...` stands for further changes, past 50 or 4 KiB.
     pub field: String,
     /// The earlier value as text, cut at 300 characters; absent if there was none.
     pub from: Option<String>,

@@ -236,7 +236,8 @@ impl Applier {
         }
         if !applied.repeated {
             for row in audit_rows(index, envelope, applied, &self.state) {
-                self.push(Write::Audit(row), 256);
+                let bytes = 256 + row.outcome.len();
+                self.push(Write::Audit(row), bytes);
             }
         }
     }

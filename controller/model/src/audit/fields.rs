@@ -16,6 +16,8 @@ use crate::core::version::ClusterVersion;
 
 const MAX_FIELDS: usize = 50;
 const MAX_CHARACTERS: usize = 300;
+/// The limit for one row's fields as JSON. Controllers copy up to 1,500 rows in one message of 16 MiB.
+const MAX_BYTES: usize = 4096;
 
 /// The kinds that grant access, whose values are recorded at their creation and deletion too.
 const GRANTING: [Kind; 5] =
@@ -41,9 +43,18 @@ pub fn audit_fields(state: &State, before: Option<&Object>, after: Option<&Objec
         changes: Vec::new(),
     };
     comparison.compare("", &document(before), &document(after));
-    let mut changes = comparison.changes;
-    if changes.len() > MAX_FIELDS {
-        changes.truncate(MAX_FIELDS);
+    bounded(comparison.changes)
+}
+
+/// Replaces the changes that exceed the limits by one marker.
+fn bounded(mut changes: Vec<FieldChange>) -> Vec<FieldChange> {
+    let totals = changes.iter().take(MAX_FIELDS).scan(0, |total, change| {
+        *total += json!(change).to_string().len();
+        Some(*total)
+    });
+    let kept = totals.take_while(|total| *total <= MAX_BYTES).count();
+    if kept < changes.len() {
+        changes.truncate(kept);
         changes.push(FieldChange { field: "...".to_owned(), ..FieldChange::default() });
     }
     changes

@@ -48,6 +48,14 @@ fn rules_are_recorded_from_creation_to_deletion_within_bounds() {
 }
 
 #[test]
+fn long_values_are_bounded_by_their_escaped_size() {
+    let value = Some("\u{1}".repeat(MAX_CHARACTERS));
+    let change = FieldChange { field: "labels.a".into(), from: None, to: value, hidden: false };
+    let kept = bounded(vec![change; MAX_FIELDS]);
+    assert_eq!(Vec::from_iter(kept.iter().map(|change| &change.field)), ["labels.a", "labels.a", "..."]);
+}
+
+#[test]
 fn secrets_and_free_text_are_named_without_their_values() {
     let mut world = World::at(7).with_active_instance();
     let vm = world.state.of_kind(Kind::Instance).next().unwrap().urn.clone();
