@@ -236,6 +236,7 @@ async fn domains_are_added_and_leave_with_the_public_address(fixture: &Fixture) 
     browser.click("Retry order").await;
     browser.sees("Correct the cause first").await;
     browser.click("Retry order").await;
+    browser.click("Continue anyway").await;
     browser.wait_until("the dialog to close", is_closed).await;
     assert_eq!(fixture.spec("chat").await["domains"], json!(["ai.example.eu"]));
 

@@ -22,7 +22,9 @@ export async function warningsOf(requests: readonly Request[]): Promise<string[]
   const answers: Promise<{ warnings?: string[] }>[] = changes.filter(isWorkflow).map((request) => planWorkflow(request));
   if (writes.length) answers.push(report("writes", { writes }));
   const ignoreRefusal = (error: unknown) => {
-    if (error instanceof Problem && [400, 403, 404, 409, 413, 422].includes(error.status)) return { warnings: [] };
+    // After 401, 408 and 429, the request was not judged, so the write could succeed without its warnings.
+    const isRefusal = error instanceof Problem && error.status >= 400 && error.status < 500 && ![401, 408, 429].includes(error.status);
+    if (isRefusal) return { warnings: [] };
     throw error;
   };
   return (await Promise.all(answers.map((answer) => answer.catch(ignoreRefusal)))).flatMap(({ warnings = [] }) => warnings);

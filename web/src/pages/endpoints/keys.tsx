@@ -116,6 +116,7 @@ const AddKey = dialog(({ view, keyring }: { view: ModelEndpoint; keyring: Keyrin
         rempart: cliIn(metadata, "endpoint", "add-key", metadata.name, shown),
         requests: [workflowRequest(metadata.ref, "add-key", exampleRecord(shown))],
       }}
+      requests={[]}
       task={() => keyring.create(name.trim(), true)}
     >
       <TextField
