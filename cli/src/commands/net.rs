@@ -70,10 +70,7 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
         Transport::Icmp => Protocol::Icmp,
     };
     let (instance, connection) = Connection::between(&trace.from, &trace.to, Some(protocol), trace.port);
-    let from = session.urn(Kind::Instance, &name_in_path(instance))?;
-    let found = session.client.trace(&from, &connection).await;
-    let action = if connection.inbound { "trace a connection to" } else { "trace a connection from" };
-    let found = found.map_err(|error| session.failure(action, &from, &error))?;
+    let found = fetch_trace(session, instance, &connection).await?;
     if session.screen.shows_tables() {
         session.screen.print(&format_trace(&found))?;
     } else {
@@ -81,6 +78,17 @@ pub(crate) async fn run(session: &Session<'_>, command: &Command) -> Result<()> 
     }
     // The result has already been printed.
     if found.passes { Ok(()) } else { Err(Failure::new(Exit::Refused, "")) }
+}
+
+/// Requests a trace. `instance` is the source, or the destination of an inbound connection.
+pub(crate) async fn fetch_trace(
+    session: &Session<'_>,
+    instance: &str,
+    connection: &Connection,
+) -> Result<Found> {
+    let urn = session.urn(Kind::Instance, &name_in_path(instance))?;
+    let action = if connection.inbound { "trace a connection to" } else { "trace a connection from" };
+    session.client.trace(&urn, connection).await.map_err(|error| session.failure(action, &urn, &error))
 }
 
 /// Formats a trace, one step per line.

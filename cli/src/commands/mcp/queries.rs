@@ -1,7 +1,6 @@
 //! Read-only tools for assistants. They return the same concise text that users see.
 
 use rempart_api::Kind;
-use rempart_api::trace::name_in_path;
 use rempart_mcp::{LOG_BYTES, ListArgs, LogsArgs, MAX_LISTED, ResourceArgs, TraceArgs, as_data};
 
 use crate::commands::{console, net, resources};
@@ -52,10 +51,7 @@ pub(super) async fn explain(session: &Session<'_>, one: &ResourceArgs) -> Result
 
 pub(super) async fn trace(session: &Session<'_>, way: &TraceArgs) -> Result<String> {
     let (instance, connection) = way.connection();
-    let from = session.urn(Kind::Instance, &name_in_path(instance))?;
-    let found = session.client.trace(&from, &connection).await;
-    let action = if connection.inbound { "trace a connection to" } else { "trace a connection from" };
-    let found = found.map_err(|error| session.failure(action, &from, &error))?;
+    let found = net::fetch_trace(session, instance, &connection).await?;
     let end = if found.passes {
         "The connection is allowed; it succeeds if a service is listening."
     } else if found.is_unknown() {
