@@ -22,10 +22,11 @@ pub struct AuditReader<'a> {
 
 /// Returns whether the actor of an entry, as it is shown, contains `text`, which is in lower case.
 pub(super) fn is_by(entry: &AuditEntry, text: &str) -> bool {
-    let shown = match &entry.actor_name {
-        Some(name) => format!("{name} ({})", entry.actor),
-        None => entry.actor.clone(),
-    };
+    actor_contains(&entry.actor, entry.actor_name.as_deref(), text)
+}
+
+fn actor_contains(subject: &str, name: Option<&str>, text: &str) -> bool {
+    let shown = name.map_or_else(|| subject.to_owned(), |name| format!("{name} ({subject})"));
     shown.to_lowercase().contains(text)
 }
 
@@ -44,8 +45,7 @@ impl AuditReader<'_> {
             .of_kind(Kind::User)
             .filter_map(|user| Some((format!("{SUBJECT_PREFIX}{}", user.urn.name()), user.display_name()?)));
         let named = accounts.chain(self.member_names());
-        let matching =
-            named.filter(|(subject, name)| format!("{name} ({subject})").to_lowercase().contains(text));
+        let matching = named.filter(|(subject, name)| actor_contains(subject, Some(name), text));
         ActorSearch { part: text.to_owned(), subjects: matching.map(|(subject, _)| subject).collect() }
     }
 
