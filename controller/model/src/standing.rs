@@ -70,8 +70,7 @@ pub fn standing(state: &State, object: &Object, requested_urn: &Urn, audience: A
 fn step(state: &State, object: &Object, audience: Audience) -> Option<StandingStep> {
     // Nothing waits for a host whose failover has finished.
     if let Detail::Host(host) = &object.detail
-        && host.fence.is_some()
-        && state.on_host(object.urn.name()).next().is_none()
+        && state.has_finished_failover(object.urn.name(), host)
     {
         return None;
     }

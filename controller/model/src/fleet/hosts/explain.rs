@@ -61,6 +61,13 @@ fn format_size(mib: u64) -> String {
     if mib < 10 << 10 { format!("{mib} MiB") } else { format!("{} GiB", mib >> 10) }
 }
 
+impl State {
+    /// Returns whether a host is fenced, and has no resources left.
+    pub(crate) fn has_finished_failover(&self, name: &str, host: &HostDetail) -> bool {
+        host.fence.is_some() && self.on_host(name).next().is_none()
+    }
+}
+
 /// Explains the host object itself, for operators.
 pub(crate) fn explain(state: &State, object: &Object, host: &HostDetail) -> Option<Explanation> {
     let name = object.urn.name();
@@ -93,7 +100,7 @@ pub(crate) fn explain(state: &State, object: &Object, host: &HostDetail) -> Opti
                 "{name} has enrolled, but its agent has not connected yet; check that rempart-agent is running on it."
             ),
         ),
-        HostState::Unreachable if host.fence.is_some() && state.on_host(name).next().is_none() => both(
+        HostState::Unreachable if state.has_finished_failover(name, host) => both(
             "Fenced",
             message!(
                 "failover.host-failed-empty",
