@@ -63,7 +63,7 @@ function SignedIn({ session, onLanguage }: { session: Session; onLanguage: () =>
     <SessionContext.Provider value={session}>
       <Frame path={pathname} params={route?.params ?? {}} onLanguage={onLanguage}>
         {Page && route ? (
-          // A page starts anew when the user joins or leaves its tenant, so that it keeps nothing that they may no longer read.
+          // Remount the page when the user joins or leaves its tenant, to drop data that they may no longer read.
           <Page key={`${pathname} ${session.tenants?.includes(route.params.tenant ?? "")}`} params={route.params} />
         ) : route || pathname === "/" ? (
           <p class="waiting">{t.loading}</p>

@@ -145,7 +145,7 @@ impl SpecRules for RouteTableSpec {
 /// NICs, each with one of its public addresses.
 pub(crate) type PublicNics = BTreeSet<(Urn, IpAddr)>;
 
-/// What becomes of the packets of a route, with the name of the instance or gateway to which it leads.
+/// The forwarding state of a route, with the name of its next hop.
 pub(crate) enum RouteState {
     Forwarded(String),
     RouterStopped(String),
